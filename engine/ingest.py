@@ -25,7 +25,7 @@ from engine.telemetry.service_names import ServiceNames
 if TYPE_CHECKING:
     from engine.vocabulary import ServiceName, SignalKind
 
-__all__ = ["Ears", "Ingest", "Limited"]
+__all__ = ["Ingest", "Limited", "Sinks"]
 
 MAX_STRANGERS = 256
 """Names of strangers that are told of; the engine's log is no place for all of a cluster."""
@@ -35,7 +35,7 @@ AHEAD_S = 5.0
 log = structlog.get_logger()
 
 
-class Ears(msgspec.Struct, frozen=True):
+class Sinks(msgspec.Struct, frozen=True):
     """Who is told what was heard."""
 
     see: Callable[[Observation], None]
@@ -70,7 +70,7 @@ class Ingest:
         self,
         bounds: Mapping[tuple[str, str], Limited],
         manifest: Manifest | None,
-        ears: Ears,
+        ears: Sinks,
     ) -> None:
         """``bounds`` says, by service and metric, what must not be used up.
 
@@ -213,4 +213,8 @@ class Ingest:
 
 
 Hearing = Ingest
+"""Its former name."""
+
+
+Ears = Sinks
 """Its former name."""

@@ -22,7 +22,7 @@ from engine.clock import Clock
 from engine.cluster.fleet_manifest import Manifest
 from engine.host_names import host_in
 from engine.ingest import MAX_STRANGERS as MAX_STRANGERS
-from engine.ingest import Ears, Ingest
+from engine.ingest import Ingest, Sinks
 from engine.log_sources import LogSources
 from engine.paths import RunPaths
 from engine.resources.bindings import on_aws, on_this_machine
@@ -119,7 +119,7 @@ class Sources:
         self._hearing = Ingest(
             {(bound.service, bound.metric): bound for bound in settings.limit},
             manifest,
-            Ears(see, keep, remember),
+            Sinks(see, keep, remember),
         )
         names = self._hearing.names if manifest is not None else None
         if names is not None:

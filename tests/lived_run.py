@@ -1,6 +1,6 @@
 """A little fleet of one's own, lived through second by second as an agent does, and kept on a tape.
 
-What its services send goes through the same ears as in a process, into an agent's window; what an
+What its services send goes through the same sinks as in a process, into an agent's window; what an
 agent would say is written down, and the run can be cut as ``main.py record`` cuts it.
 """
 
@@ -13,7 +13,7 @@ from engine.agents.detecting_window import window_of
 from engine.agents.detection import alarmed, anomalies
 from engine.agents.diagnosis import rank
 from engine.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
-from engine.ingest import Ears, Ingest
+from engine.ingest import Ingest, Sinks
 from engine.telemetry.recorder import cut
 from engine.telemetry.recording import known_at_s
 from engine.telemetry.samples import Observation
@@ -40,8 +40,8 @@ class LivedRun:
         self._tape = Tape(folder / "tape.sqlite", is_rehearsal=False)
         self._folder = folder
         self.window = window_of(FLEET, awaits_all=False)
-        ears = Ears(self._see, self._tape.take, self.window.remember)
-        self._hearing = Ingest({}, FLEET, ears)
+        sinks = Sinks(self._see, self._tape.take, self.window.remember)
+        self._hearing = Ingest({}, FLEET, sinks)
         self.now_s = self._loud_s = BEGIN_S
         self.opened: list[float] = []
         """Seconds after which something was worth an incident, when nothing had been for a while."""

@@ -16,7 +16,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_run_dir(parser)
     add_place(parser)
     parser.add_argument(
+        "--freeze-at",
         "--door",
+        dest="door",
         type=address,
         metavar="HOST:PORT",
         help="with --bus: where it is told to freeze (without: a socket in the run's folder)",
@@ -32,7 +34,10 @@ def run(args: argparse.Namespace) -> int:
     """Be the actuator until standard input ends."""
     paths = paths_of(args)
     if bool(args.bus) != (args.door is not None):
-        raise CommandError("--bus and --door belong together: name both, or none", exit_code=2)
+        raise CommandError(
+            "--bus and --door belong together: name both, or none (--door is --freeze-at)",
+            exit_code=2,
+        )
     registration = runs.register(paths, os.getpid()) if args.register else None
     try:
         return run_part(run_actuator(paths, Abroad(args.bus, args.door) if args.bus else None))

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from engine.detection.crowd import Standout
-from engine.detection.log_surges import Outcry
+from engine.detection.log_surges import LogSurges
 from engine.detection.metric_groups import Judged, MetricGroups
 from engine.detection.persistence import THRESHOLD
 from engine.detection.requests import Requests
@@ -77,7 +77,7 @@ class Detector:
         self._enough = enough
         self._step_s = max(step_s, LEAST_STEP_S)
         self._rows = Rows(enough)
-        self._requests, self._outcry = Requests(self._rows), Outcry(self._rows)
+        self._requests, self._surges = Requests(self._rows), LogSurges(self._rows)
         self._rates = Rates()
         self._choice = choice
         self._taken_s: dict[Signal, float] = {}
@@ -93,19 +93,19 @@ class Detector:
     @property
     def dropped(self) -> int:
         """Spans, lines and samples that were too many, or of too many kinds."""
-        found = self._requests.dropped + self._outcry.dropped + self._rows.dropped
+        found = self._requests.dropped + self._surges.dropped + self._rows.dropped
         return found + self._metrics.dropped + self._overflowed
 
     def read_along(self, history: History) -> None:
         """Judge all that ``history`` takes in from now on, by its templates and its joined spans."""
-        history.tell(Reader(self._take_sample, self._outcry.count, self._requests))
+        history.tell(Reader(self._take_sample, self._surges.count, self._requests))
 
     def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
         """Without a history: take one record in, or a log line that came so many times."""
         if isinstance(record, Span):
             self._requests.add(record)
         elif isinstance(record, LogRecord):
-            self._outcry.add(record, times)
+            self._surges.add(record, times)
         else:
             self._take_sample(record)
 

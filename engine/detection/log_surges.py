@@ -38,7 +38,7 @@ class _Log:
         """Loud lines of a bin."""
 
 
-class Outcry:
+class LogSurges:
     """All logs of one system; lines come in the order of time."""
 
     def __init__(self, rows: Rows) -> None:
@@ -102,3 +102,7 @@ class Outcry:
             # An outburst teaches no more than a loud bin does.
             log.usual += RATE * (min(log.loud, most + 1.0) - log.usual)
         log.lines = log.loud = log.new = 0
+
+
+Outcry = LogSurges
+"""Its former name."""

@@ -58,7 +58,7 @@ def is_observation(metric: str) -> bool:
     return is_level or metric in _OF_STATUS or is_of_fleet(metric)
 
 
-class Retelling:
+class RecordsToObservations:
     """Puts the points of one moment together; feed it records in order."""
 
     def __init__(
@@ -200,3 +200,7 @@ def _whole(value: float) -> int:
 def _reading(at_ms: int, link: tuple[str, str], counters: dict[str, int]) -> LinkSeen:
     caller, callee = link
     return LinkSeen(at_ms, caller, callee, *(counters.get(name, 0) for name in _COUNTERS))
+
+
+Retelling = RecordsToObservations
+"""Its former name."""

@@ -17,7 +17,7 @@ from opentelemetry.proto.metrics.v1.metrics_pb2 import AGGREGATION_TEMPORALITY_C
 from engine.agents import detection
 from engine.agents.detecting_window import window_of
 from engine.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
-from engine.ingest import Ears, Ingest
+from engine.ingest import Ingest, Sinks
 from engine.telemetry.adapters.sent_request import SentRequest, read
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.sliding_window import SlidingWindow
@@ -56,7 +56,7 @@ def cores(seed: int) -> float:
 def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> float:
     """Processor time of one process for a second of it."""
     names = ServiceNames(NAMES)
-    hearing = Ingest({}, manifest, Ears(window.add, None, window.remember))
+    hearing = Ingest({}, manifest, Sinks(window.add, None, window.remember))
     spent_ns = 0
     for second in range(SECONDS):
         at_ns = START_NS + second * 1_000_000_000

@@ -21,7 +21,7 @@ from engine.cluster.fleet_manifest import (
 )
 from engine.telemetry.recording import Recording, Told, known_at_s
 from engine.telemetry.records import Point, Span
-from engine.telemetry.records_to_observations import Retelling, is_observation
+from engine.telemetry.records_to_observations import RecordsToObservations, is_observation
 from engine.vocabulary import ServiceName
 from lab.evaluation.senses import Alarm, Answer, Ranked
 
@@ -53,7 +53,7 @@ class FleetDetector:
     def __init__(self, recording: Recording) -> None:
         self._recording = recording
         is_rehearsal = recording.is_rehearsal
-        self._retelling = Retelling(
+        self._converter = RecordsToObservations(
             recording.changes, recording.services, is_rehearsal=is_rehearsal
         )
         self._manifest = recording.fleet or _manifest_of(recording)
@@ -69,7 +69,7 @@ class FleetDetector:
         """The incidents that open until this record comes, and by it."""
         now_ms = round(known_at_s(record) * 1_000)
         found = self._looks_until(now_ms)
-        for seen in self._retelling.take(record):
+        for seen in self._converter.take(record):
             self._window.add(seen)
         if not self._recording.is_rehearsal and _is_as_it_came(record):
             self._window.remember(record)

@@ -92,7 +92,7 @@ class Machines:
         if name == "engine":
             return ["engine", *at, "--config", str(self.folder / "swarm.toml"), "--actuator", door]
         if name == "actuator":
-            return ["actuator", *at, "--door", door]
+            return ["actuator", *at, "--freeze-at", door]
         if name in AGENTS:
             return ["agent", *at, "--id", name]
         peers = [w for other in BUSES for w in ("--peer", f"{self.host(other)}:{SERVERS}")]

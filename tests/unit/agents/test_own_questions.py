@@ -24,7 +24,7 @@ from engine.cluster.fleet_manifest import (
     ServiceStatus,
 )
 from engine.council import Incident, IncidentStatus
-from engine.ingest import Ears, Ingest
+from engine.ingest import Ingest, Sinks
 from engine.life import Life, State
 from engine.telemetry.adapters.promise import Asked, PromiseKept
 from engine.telemetry.records import LogRecord
@@ -197,7 +197,7 @@ def test_nobody_is_suspected_because_users_suffer() -> None:
 @pytest.mark.parametrize("has_asked", [True, False])
 def test_whose_stack_traces_a_proxy_logs_is_suspected_alone(has_asked: bool) -> None:
     eyes = Eyes()
-    hearing = Ingest({}, SITE, Ears(eyes.window.add))
+    hearing = Ingest({}, SITE, Sinks(eyes.window.add))
     thrown = (
         'FastCGI sent in stderr: "PHP message: PHP Fatal error:  Uncaught Error: no options in plugin.php:1',
         "Stack trace:",

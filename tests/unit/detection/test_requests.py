@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.detection.log_surges import Outcry
+from engine.detection.log_surges import LogSurges
 from engine.detection.persistence import LEAST_BINS, LEAST_TRIALS, THRESHOLD, Persistence
 from engine.detection.requests import (
     LATE_IN,
@@ -128,14 +128,14 @@ def crying(
     loud_from_s: float, template: str = "request {} failed", usual: float = 0.0
 ) -> list[Row]:
     rows, rng, found = Rows(), random.Random(2), []
-    outcry, at_s = Outcry(rows), 0.0
+    surges, at_s = LogSurges(rows), 0.0
     while at_s < END_S:
-        outcry.add(LogRecord(at_s, "pay", "INFO", f"paid {rng.randrange(10**6)}"))
+        surges.add(LogRecord(at_s, "pay", "INFO", f"paid {rng.randrange(10**6)}"))
         if rng.random() < usual:
-            outcry.add(LogRecord(at_s, "pay", "ERROR", "cache miss"))
+            surges.add(LogRecord(at_s, "pay", "ERROR", "cache miss"))
         if at_s >= loud_from_s and rng.random() < 0.7:
             line = template.format(rng.randrange(10**6))
-            outcry.add(LogRecord(at_s, "pay", "ERROR", line))
+            surges.add(LogRecord(at_s, "pay", "ERROR", line))
         found += [each.row for each in rows.broken(at_s)]
         at_s += 3.0
     return found

@@ -14,7 +14,7 @@ from engine.telemetry import recording
 from engine.telemetry.observations_to_records import records_of
 from engine.telemetry.recorder import cut
 from engine.telemetry.records import LogRecord, Point
-from engine.telemetry.records_to_observations import Retelling
+from engine.telemetry.records_to_observations import RecordsToObservations
 from engine.telemetry.samples import HealthSeen, LinkSeen, Missed, StatusSeen
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.tape import Tape, reach
@@ -124,7 +124,7 @@ def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over
 
 
 def test_what_was_told_is_what_was_seen() -> None:
-    stream, retelling = ShopStream(seed=1), Retelling(())
+    stream, converter = ShopStream(seed=1), RecordsToObservations(())
     stream.live(3)
     seen = [*stream.observe(), Missed(stream.now_ms, "links")]
     # Made from spans: they come seconds after the calls.
@@ -133,7 +133,7 @@ def test_what_was_told_is_what_was_seen() -> None:
     # What is complete shows only when the next moment begins.
     records = [record for each in (*seen, *stream.observe()) for record in records_of(each)]
 
-    told = [each for record in records for each in retelling.take(record)]
+    told = [each for record in records for each in converter.take(record)]
 
     links = [each for each in seen if isinstance(each, LinkSeen)]
     assert [each for each in told if isinstance(each, LinkSeen)] == links
@@ -175,10 +175,10 @@ records = st.one_of(
 def test_no_record_breaks_a_retelling_or_the_window_that_hears_it(
     found: list[Point | LogRecord],
 ) -> None:
-    retelling, window = Retelling(()), SlidingWindow(SHOP)
+    converter, window = RecordsToObservations(()), SlidingWindow(SHOP)
 
     for record in sorted(found, key=lambda record: record.t):
-        for seen in retelling.take(record):
+        for seen in converter.take(record):
             window.add(seen)
 
     assert rank(window, SHOP, 61_000).hypotheses == () or not window.is_stale(61_000)

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
-from engine.ingest import Ears, Ingest
+from engine.ingest import Ingest, Sinks
 from engine.telemetry.records import LogRecord
 from engine.telemetry.samples import LogSeen, Observation
 from engine.telemetry.service_names import MAX_CACHED, ServiceNames
@@ -158,6 +158,6 @@ def test_what_a_service_sends_by_an_alias_is_heard_as_its_own() -> None:
     fleet = Manifest("shop", Objective("customers", 990, 1_000, 5_000), (spec,))
     seen: list[Observation] = []
 
-    Ingest({}, fleet, Ears(seen.append)).hear([LogRecord(1.0, "Bookings.Api", "error", "no")], 1)
+    Ingest({}, fleet, Sinks(seen.append)).hear([LogRecord(1.0, "Bookings.Api", "error", "no")], 1)
 
     assert [it.service for it in seen if isinstance(it, LogSeen)] == ["api"]
