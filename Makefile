@@ -27,6 +27,9 @@ endef
 CORE_TESTS := tests/unit/consensus tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
 # Whole clusters under 2,000 seeds of faults.
 STORMS := tests/simulator/test_storms.py
+marked = $(sort $(shell grep -rl --include='test_*.py' 'mark\.$(1)' tests))
+# They take longest, so they begin.
+WORLDS = $(call marked,world)
 CHECKS := check-format check-lint check-mypy check-basedpyright check-imports check-words
 
 .DEFAULT_GOAL := run
@@ -45,9 +48,9 @@ connect: $(VENV)/.base
 window: $(VENV)/.window
 	@exec $(BIN)/python main.py up --drill demo --window --plain
 
-# Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one fleet that has
-# a swarm beside it. Meanwhile clusters are simulated at the lowest priority, which only computes. All parts run,
-# whatever one of them says: a second run for the next failure costs half an hour.
+# Tests marked `fleet` start real processes and mostly wait for them: three files at a time, of which two may have
+# a swarm. Meanwhile clusters are simulated in the time that is left, which only computes. All parts run, whatever one
+# of them says: a second run for the next failure costs twenty minutes.
 test: $(EVERYTHING) screen coverage
 	@mkdir -p build
 	@echo "== tests without processes"
@@ -58,8 +61,8 @@ test: $(EVERYTHING) screen coverage
 test-fleet: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== tests with real processes"
-	@$(BIN)/python -m pytest -m "fleet and not orchestrator and not night" -n 2 --dist loadgroup --junitxml=build/tests-fleet.xml \
-		$(shell grep -rl --include='test_*.py' 'mark\.fleet' tests)
+	@$(BIN)/python -m pytest -m "fleet and not orchestrator and not night" -n 3 --dist loadgroup --no-loadscope-reorder \
+		--junitxml=build/tests-fleet.xml $(WORLDS) $(filter-out $(WORLDS),$(call marked,fleet))
 
 # What takes long with a real systemd, Docker and Compose, each in namespaces of its own: needs root and them installed.
 test-orchestrators: $(EVERYTHING)
@@ -76,7 +79,7 @@ test-images: $(EVERYTHING)
 
 test-storms: $(EVERYTHING)
 	@mkdir -p build
-	@nice -n 19 $(BIN)/python -m pytest $(STORMS) -n 2 --junitxml=build/tests-storms.xml >build/tests-storms.log 2>&1; \
+	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(STORMS) -n 2 --junitxml=build/tests-storms.xml >build/tests-storms.log 2>&1; \
 		code=$$?; echo; echo "== clusters under storms"; cat build/tests-storms.log; exit $$code
 
 # Part of `test`, in which these tests run only once: fails below 100 %, and nothing can be excluded from that.

@@ -1,0 +1,27 @@
+"""``python -m tests.idle COMMAND…`` runs it on the processor time that nobody else wants.
+
+``nice`` alone does not do that: Linux shares the processors out among sessions first, and a fleet's
+processes have sessions of their own. So the command gets one too, which as a whole comes last.
+"""
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+LAST = 19
+
+
+def come_last() -> None:
+    os.nice(LAST)
+    with suppress(OSError):  # A kernel that does not group by sessions.
+        Path("/proc/self/autogroup").write_text(str(LAST))
+
+
+if __name__ == "__main__":
+    command = subprocess.Popen(sys.argv[1:], start_new_session=True, preexec_fn=come_last)
+    for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(ending, lambda number, _: os.killpg(command.pid, number))
+    sys.exit(command.wait())
