@@ -12,8 +12,9 @@ from infra.deploy.cost import parts_of, standing_usd
 from infra.deploy.permissions import broadened
 from infra.deploy.plan import Change, Cost, Hazard, Level, StackPlan
 from infra.deploy.stacks import Way, way_out
+from infra.environments import Owner
 
-__all__ = ["cost_of", "hazards_of"]
+__all__ = ["cost_of", "hazards_of", "settings_in_vain"]
 
 HOLDS_DATA = (
     "AWS::DynamoDB::",
@@ -34,6 +35,12 @@ MAX_PERMISSIONS = 40
 ORDER = {level: place for place, level in enumerate(Level)}
 
 Template = dict[str, Any]
+
+
+def settings_in_vain(owner: Owner) -> tuple[Hazard, ...]:
+    """A note on what the owner asks for and will not get."""
+    why = "bedrock_agents has no effect, and no agents are made: take it out of accounts.toml"
+    return (Hazard(Level.NOTE, "setting", "", "", why),) if owner.bedrock_agents else ()
 
 
 def hazards_of(

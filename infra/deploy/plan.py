@@ -39,7 +39,7 @@ class Hazard(msgspec.Struct, frozen=True):
 
     level: Level
     kind: str
-    """replacement, deletion, permission, cost, protection, stuck."""
+    """replacement, deletion, permission, cost, protection, stuck, setting."""
     stack: str
     resource: str
     why: str

@@ -7,7 +7,7 @@ from typing import Any
 from infra.deploy.assembly import StackOf, digest_of_folder, stacks_of, template_of
 from infra.deploy.cloud import Cloud
 from infra.deploy.comparing import changes_between
-from infra.deploy.hazards import cost_of, hazards_of
+from infra.deploy.hazards import cost_of, hazards_of, settings_in_vain
 from infra.deploy.plan import Change, Cost, Plan, StackPlan
 from infra.environments import Environment
 from infra.target import banner
@@ -101,7 +101,7 @@ def _judged(
     cost = cost_of(templates, environment.budget_usd_per_month)
     # An emulator costs nothing, whatever its stacks would cost elsewhere.
     charged = Cost(0.0, 0.0, cost.budget_usd, ()) if environment.emulated else cost
-    hazards = hazards_of(plans, templates, before, charged)
+    hazards = hazards_of(plans, templates, before, charged) + settings_in_vain(environment.owner)
     return Plan(environment.name, banner(environment), digest, tuple(plans), hazards, cost)
 
 

@@ -7,10 +7,11 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from infra.deploy.cost import standing_usd
-from infra.deploy.hazards import cost_of, hazards_of
+from infra.deploy.hazards import cost_of, hazards_of, settings_in_vain
 from infra.deploy.permissions import broadened
 from infra.deploy.plan import Change, Cost, Hazard, Level, Plan, StackPlan, changes_of, digest
 from infra.deploy.telling import plan_lines
+from infra.environments import Owner
 
 FREE = Cost(0.0, 0.0, 100.0, ())
 TABLE = "AWS::DynamoDB::Table"
@@ -329,3 +330,10 @@ def test_a_plan_is_told_with_its_hazards_and_its_digest() -> None:
     assert "- AWS::DynamoDB::Table T" in text
     assert "✖ danger" in text
     assert digest(a_plan()) in text
+
+
+def test_who_asks_for_agents_of_bedrock_reads_that_he_gets_none() -> None:
+    plan = Plan("dev", "", "", (), settings_in_vain(Owner(bedrock_agents=True)), FREE)
+
+    assert "bedrock_agents has no effect" in "\n".join(plan_lines(plan, "0" * 64))
+    assert settings_in_vain(Owner()) == ()
