@@ -25,7 +25,7 @@ $(BIN)/python -c 'from infra.tools import use_our_node; use_our_node(); import b
 endef
 # What reaches every line and branch of the consensus core.
 CORE_TESTS := tests/unit/consensus tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
-# Whole clusters under 2,000 seeds of faults.
+# Whole clusters under 1,000 seeds of faults.
 STORMS := tests/simulator/test_storms.py
 marked = $(sort $(shell grep -rl --include='test_*.py' 'mark\.$(1)' tests))
 # They take longest, so they begin.
