@@ -33,7 +33,7 @@ from engine.diagnosis.calls import (
     troubles,
 )
 from engine.diagnosis.evidence import LEAST_WEIGHT, Ground, Reason
-from engine.diagnosis.facts import Fact, fact_reasons, onset_ms
+from engine.diagnosis.facts import Fact, fact_reasons, left_waiting, onset_ms
 from engine.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find
 from engine.diagnosis.kinds import kinds
 from engine.diagnosis.ranking import Ranking, Suspect
@@ -148,7 +148,10 @@ def rank(
         (at for at in onsets if at is not None),
         default=began_ms(window, now_ms) or suffers_since_ms(window, now_ms) or now_ms - LATELY_MS,
     )
-    found = find(window.history, since_ms / 1e3, now_ms / 1e3, None, told=True, known=known)
+    excused = left_waiting(known, case.graph, among)
+    found = find(
+        window.history, since_ms / 1e3, now_ms / 1e3, None, told=True, known=known, excused=excused
+    )
     ranking = found.ranking if among is None else _given(found.ranking, among)
     if ranking.nothing >= INCONCLUSIVE:
         return Diagnosis()

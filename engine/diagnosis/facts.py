@@ -6,7 +6,7 @@ after the change, and nothing elsewhere: a harmless release beside the fault ear
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.cluster.complaints import Complaint, ComplaintKind
@@ -159,6 +159,28 @@ def fact_reasons(
         ]
         found += inside_reasons(service, fact.inside)
     return found
+
+
+def left_waiting(
+    reasons: Sequence[Reason], graph: Graph, among: Collection[str] | None = None
+) -> frozenset[str]:
+    """Who needs a service that is surely gone or stuck, of those ``among`` whom the cause is.
+
+    Whatever he shows then, time, failures or open files, he would show for that alone, and far more
+    loudly than a service can that does nothing.
+    """
+    out = [
+        it.service
+        for it in reasons
+        if it.ground is Ground.GONE and it.weight >= MOST_NOT_ANSWERING
+        if among is None or it.service in among
+    ]
+    return frozenset(
+        caller
+        for service in out
+        for caller in graph.reached_by.get(service, ())
+        if _depends(caller, service, graph)
+    )
 
 
 def _is_down(complaint: Complaint) -> bool:

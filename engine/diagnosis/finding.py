@@ -1,6 +1,6 @@
 """The answer to "what broke?": a ranking with its confidence, or that nothing did (pure)."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from math import exp, log
 from typing import NamedTuple
 
@@ -58,6 +58,7 @@ def find(
     told: bool,
     known: Sequence[Reason] = (),
     weights: Mapping[Ground, float] = GROUND_WEIGHT,
+    excused: Collection[str] = (),
 ) -> Finding:
     """What broke at about ``since_s``, as far as is known at ``now_s``.
 
@@ -65,11 +66,12 @@ def find(
     the question is about the paged signal: unless that, or what it depends on, is off its habit,
     nothing is found. ``known`` are reasons from what no history holds: calls that are counted one
     by one (``engine.diagnosis.calls``) and facts about a live system (``engine.diagnosis.facts``).
+    Against those who are ``excused`` nothing else counts.
     """
     lead_s = 0.0 if told else LEAD_STEPS * history.step_s
     stretch = Stretch(since_s - lead_s, now_s, page.at_s if page is not None else None)
     callees = topology(history)
-    reasons = gather(history, callees, stretch, page)
+    reasons = [it for it in gather(history, callees, stretch, page) if it.service not in excused]
     reasons += known
     ranking = ranked(history.services, reasons, callees, page, weights)
     suspects = tuple(s for s in ranking.suspects if s.score >= LEAST_WEIGHT)

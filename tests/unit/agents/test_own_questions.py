@@ -27,7 +27,7 @@ from engine.council import Incident, IncidentStatus
 from engine.ingest import Ingest, Sinks
 from engine.life import Life, State
 from engine.telemetry.adapters.promise import Asked, PromiseKept
-from engine.telemetry.records import LogRecord
+from engine.telemetry.records import LogRecord, Span, SpanKind
 from engine.telemetry.samples import (
     HealthAnswer,
     HealthSeen,
@@ -474,3 +474,31 @@ def test_how_users_are_served_is_told_though_somebodys_work_excuses_it() -> None
 
     assert (well.failing_ms, ill.at_ms) == (0, eyes.now_ms)
     assert well.at_ms < ill.failing_ms <= eyes.now_ms - EVERY_MS
+
+
+def waited_for_by_front(halted: ServiceName | None) -> Eyes:
+    """Only the front tells of its requests, and of late each waits two seconds in vain."""
+    eyes = Eyes()
+    for second in range(72):
+        fails = second >= 60
+        eyes.halted = halted if fails else None
+        eyes.wait(1_000)
+        for request in range(4):
+            took_ms, name = 2_000.0 if fails else 5.0 + request, f"{second}-{request}"
+            at_s = eyes.now_ms / 1e3 - took_ms / 1e3
+            span = Span(at_s, FRONT, "GET /", name, name, "", took_ms, fails, kind=SpanKind.SERVER)
+            eyes.window.remember(span)
+        if second % 5 == 0:
+            eyes.count("bad" if fails else "good")
+    return eyes
+
+
+def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -> None:
+    def suspected(eyes: Eyes, *among: ServiceName) -> ServiceName:
+        return diagnosis.rank(eyes.window, SITE, eyes.now_ms, among or None).hypotheses[0].service
+
+    assert suspected(waited_for_by_front(None)) == FRONT
+    assert suspected(waited_for_by_front(APP)) == APP
+    assert suspected(waited_for_by_front(STORE)) == STORE
+    # What has an incident of its own excuses nobody: it may have been so for days.
+    assert suspected(waited_for_by_front(APP), FRONT, STORE) == FRONT
