@@ -101,7 +101,7 @@ class ConsoleApp(App[Leave]):
         Binding("space", "thaw", "thaw", id="thaw"),
         Binding("t", "take_over", "take over", id="take-over"),
         Binding("u", "undo", "undo", show=False, id="undo"),
-        Binding("w", "acknowledge", "look after it", show=False, id="acknowledge"),
+        Binding("w", "acknowledge", "look after it", id="acknowledge"),
         Binding("n", "note", "note", id="note"),
         Binding("m", "next_incident", "next incident", id="next-incident"),
         Binding("p", "pause", "pause", id="pause"),

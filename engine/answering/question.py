@@ -227,6 +227,8 @@ class Question(msgspec.Struct, frozen=True):
     """What the named services rely on: while that is broken, they are."""
     is_of_first: bool = False
     """Whether it means the oldest incident that fits, not the newest."""
+    is_of_repair: bool = False
+    """Whether it speaks of a restart, a rollback or the like: "why was it restarted?"."""
 
     @property
     def is_of_a_time(self) -> bool:
@@ -327,6 +329,7 @@ def understand(
         not span.since_ms and _is_present(words),
         tuple(sorted(beneath(fleet, services) - set(services))),
         aim is Aim.WHY and Idea.EVER in ideas and "ever" not in words,
+        Idea.REPAIR in ideas and aim is Aim.WHY,
     )
 
 
@@ -335,7 +338,7 @@ def _is_of_users(
 ) -> bool:
     """Whether what users felt is meant; "how many customers were hit by payments?" is about payments."""
     if services:
-        return aim in _OF_WHO_FEELS and used.issuperset(services)
+        return aim in _OF_WHO_FEELS and Idea.REPAIR not in ideas and used.issuperset(services)
     return bool(promise) or not ideas.isdisjoint({Idea.SITE, Idea.PEOPLE})
 
 
@@ -445,20 +448,22 @@ def about(
     named = question.services if felt is None else ()
     recent_ms = max((row.opened_ms for row in fitting), default=0) - RECENT_MS
 
-    def order(row: PastIncident) -> tuple[int, int, int, bool, bool, bool, bool, bool, int]:
+    def order(row: PastIncident) -> tuple[int, ...]:
         lasted_ms = (row.closed_ms or now_ms) - row.opened_ms if question.aim is Aim.WORST else 0
         said = words_of(row) if question.words else ()
         is_known = not row.is_vague and row.opened_ms >= recent_ms
         other = bool(named) and row.service not in named
         # "Did it help?" is about the last time that something was done.
-        is_idle = question.aim in OF_DEEDS and not row.repair
+        of_deeds = question.aim in OF_DEEDS or question.is_of_repair
+        is_idle = of_deeds and not row.repair
+        to_another = of_deeds and bool(named) and set(named).isdisjoint(_WORD.findall(row.repair))
         is_idle = is_idle or (question.aim is Aim.NOTED and not row.noted)
         heard = sum(it in said for it in question.words)
         at_ms = question.at_ms
         away_ms = max(row.opened_ms - at_ms, at_ms - (row.closed_ms or now_ms), 0) if at_ms else 0
         is_doubtful = not (row.closed_ms or row.is_sure)
         of_row = (is_idle, bool(row.closed_ms), other, not is_known, is_doubtful, -row.opened_ms)
-        return -lasted_ms, away_ms // 60_000, -heard, *of_row
+        return -lasted_ms, away_ms // 60_000, -heard, to_another, *of_row
 
     if question.is_of_first:
         return sorted(fitting, key=lambda it: (it.service not in named, it.opened_ms))

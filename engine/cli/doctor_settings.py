@@ -51,7 +51,7 @@ def examine_settings(file: Path) -> Iterator[Finding]:
         for dial in binding.dial:
             yield asyncio.run(_dial(service, dial))
     if settings.tell is not None:
-        yield from examine_tell(settings.tell)
+        yield from examine_tell(settings.tell, rules.handover)
     yield from examine_handover(rules.handover)
     yield from _written(settings, file)
     for name, foreign in settings.mcp.items():

@@ -32,8 +32,8 @@ _WANTS = {
 }
 
 
-def examine_tell(tell: Tell) -> Iterator[Finding]:
-    """Each way with what it lacks."""
+def examine_tell(tell: Tell, handover: Handover | None = None) -> Iterator[Finding]:
+    """Each way with what it lacks; people may be woken by ``handover``, too."""
     secrets, called = Secrets(tell.secrets), {step.by for step in tell.steps}
     for way in Orders(tell).ways:
         yield from _way(way, tell, secrets)
@@ -49,7 +49,7 @@ def examine_tell(tell: Tell) -> Iterator[Finding]:
     if any(step.when for step in tell.steps) and not tell.zone:
         detail = "the rota goes by this machine's clock"
         yield Finding("tell", Status.OPTIONAL, detail, 'in [tell]: zone = "Europe/London"')
-    if not called:
+    if not called and not (handover and Orders(handover=handover).ways):
         detail = "nobody is woken: nothing in [tell] pages"
         yield Finding("tell", Status.MISSING, detail, 'in [tell]: page = "pagerduty", or "mail"')
 

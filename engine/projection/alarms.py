@@ -41,10 +41,13 @@ __all__ = [
     "LowDisk",
     "handed_over",
     "violated",
+    "while_frozen",
 ]
 
 LOOK_YOURSELF = "no agent sees it itself: look whether it is so, and give the service a health page"
 IN_VAIN = "it did not help to"
+FROZEN, THAW = "all automation is frozen", "mend it yourself, or let the swarm: main.py thaw"
+_NOT_HELD = (IncidentStatus.CLAIMED, IncidentStatus.ACTED, IncidentStatus.AWAITING_APPROVAL)
 MAX_CALLED = 6
 """Services that are named as the next to look at."""
 
@@ -78,7 +81,7 @@ def handed_over(
             kind="handed-over",
             why=held_back(incident, council) or NOTHING_LEFT,
             incident=incident.key,
-            attempts=len(incident.attempts),
+            attempts=_planned(incident),
         )
         suspected = _suspected(incident)
         if suspected is None and alarm.why == NOTHING_LEFT:
@@ -93,6 +96,28 @@ def handed_over(
                     alarm = msgspec.structs.replace(alarm, why=vain[0], remedy=vain[1])
         alarms.append(with_first_step(alarm, incident, council, window, now_ms, resources))
     return alarms
+
+
+def while_frozen(council: Council) -> list[Alarm]:
+    """The incidents that the swarm would mend if it might: nobody does unless people are told."""
+    return [
+        msgspec.structs.replace(
+            _with_plan(incident, "handed-over", FROZEN, THAW), id=f"{incident.key} frozen"
+        )
+        for incident in council.open_incidents
+        if is_left_by_freeze(incident, council)
+    ]
+
+
+def is_left_by_freeze(incident: Incident, council: Council) -> bool:
+    """Whether only a freeze keeps the swarm from it; what it has repaired it watches on."""
+    is_ours = incident.status.is_automatic and incident.status not in _NOT_HELD
+    return bool(council.frozen) and is_ours and council.worked_on(incident) is None
+
+
+def _planned(incident: Incident) -> int:
+    """Attempts in which there was a plan: the others pass at once where only people can mend it."""
+    return sum(bool(it.proposals) for it in incident.attempts)
 
 
 def _suspected(incident: Incident) -> Hypothesis | None:
@@ -110,7 +135,7 @@ def _with_plan(
         kind=kind,
         why=why,
         incident=incident.key,
-        attempts=len(incident.attempts),
+        attempts=_planned(incident),
         remedy=remedy,
     )
     diagnosed = incident.last_diagnosis

@@ -18,7 +18,7 @@ from engine.council.state import Incident, Proposal
 from engine.projection.accounts import agreed_signs as agreed_signs
 from engine.projection.accounts import ended as ended
 from engine.projection.accounts import told
-from engine.projection.alarms import handed_over, violated
+from engine.projection.alarms import handed_over, is_left_by_freeze, violated, while_frozen
 from engine.projection.commands import NOTHING, commands_in_words, proposal_to_show
 from engine.projection.holding import UNDER_WAY, held_back
 from engine.projection.incident import why_no_plan
@@ -59,6 +59,7 @@ def troubles(
     ``feelings`` know how many requests of users failed since each incident began.
     """
     alarms = [*handed_over(council, window, now_ms, resources), *violated(council)]
+    alarms += while_frozen(council)
     by_incident = {alarm.incident: alarm for alarm in alarms if alarm.incident}
     found = [
         _trouble(
@@ -97,7 +98,7 @@ def _trouble(
     account: Account,
     no_plan: str = "",
 ) -> Trouble:
-    stage = _stage(incident)
+    stage = Stage.PEOPLE if is_left_by_freeze(incident, council) else _stage(incident)
     joined = joined_subjects(incident, council)
     more = f" and {len(joined)} more" if joined else ""
     facts = [

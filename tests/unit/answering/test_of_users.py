@@ -123,3 +123,14 @@ def test_the_first_words_say_which_incident_is_meant(
     of_week: Callable[..., str], text: str, wanted: str
 ) -> None:
     assert of_week(text).startswith(wanted)
+
+
+def test_who_asks_why_a_service_was_restarted_means_the_incident_in_which_it_was() -> None:
+    rows = [
+        replace(row(1, "gateway", 0, 30), repair="restarted gateway"),
+        replace(row(2, "payments", 60, 90), services=("gateway",), repair="restarted payments"),
+        row(3, "gateway", 120, 150),
+    ]
+    question = understand("why was gateway restarted?", FLEET, NOW)
+
+    assert about(question, rows, T0 + 200_000, {it.key for it in rows})[0].number == "1"

@@ -6,6 +6,7 @@ import pytest
 
 from engine.cli.doctor_tell import examine_tell
 from engine.cli.finding import Status
+from engine.cluster.policy import Handover
 from engine.teller.settings import Tell
 
 
@@ -64,3 +65,13 @@ def test_who_wakes_nobody_is_told_so(secrets: Path) -> None:
     ]
 
     assert "nobody is woken" in wrong.detail
+
+
+def test_who_is_woken_by_a_handover_needs_no_page_beside_it(secrets: Path) -> None:
+    tell = Tell(webhook="http://127.0.0.1:9/tell", secrets=str(secrets))
+
+    def missing(handover: Handover) -> list[str]:
+        return [it.detail for it in examine_tell(tell, handover) if it.status is Status.MISSING]
+
+    assert missing(Handover()) == ["nobody is woken: nothing in [tell] pages"]
+    assert missing(Handover(command=("page",))) == []

@@ -16,10 +16,12 @@ from engine.teller.situation import Stage, Trouble
 from engine.vocabulary import (
     Acknowledged,
     Anomaly,
+    CommandId,
     Corroborated,
     Diagnosed,
     Evidence,
     FaultKind,
+    Frozen,
     Hypothesis,
     IncidentKey,
     Opened,
@@ -100,6 +102,19 @@ def test_where_the_swarm_may_only_observe_people_are_told_what_to_do() -> None:
 
     assert trouble.stage is Stage.PEOPLE
     assert "main.py trust payments ask" in facts(trouble)["You can"]
+
+
+def test_while_automation_is_frozen_people_are_called_at_once() -> None:
+    court = Court()
+    court.open()
+    assert only(court).stage is Stage.MENDING
+
+    court.say(OPERATOR, Frozen(CommandId("f")))
+
+    (trouble,), (alarm,) = troubles(court.council, None, {})
+    assert trouble.stage is Stage.PEOPLE
+    assert trouble.do == "Mend it yourself, or let the swarm: main.py thaw"
+    assert (alarm.why, alarm.attempts) == ("all automation is frozen", 0)
 
 
 def test_a_claim_of_one_agent_is_no_news() -> None:
