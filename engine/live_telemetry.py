@@ -29,7 +29,7 @@ from engine.resources.bindings import on_aws, on_this_machine
 from engine.settings import Settings
 from engine.stream.access import Listen
 from engine.telemetry.adapters.health_checks import HealthQuestions
-from engine.telemetry.adapters.in_turn import InTurn, Question
+from engine.telemetry.adapters.health_probe import InTurn, Question
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.local_status import LocalStatus
 from engine.telemetry.adapters.prometheus_api import PrometheusQueries

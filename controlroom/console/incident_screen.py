@@ -28,7 +28,7 @@ from controlroom.shared.store import LinkStatus, Store
 from engine.stream.state import ScreenState
 
 PANELS = ("plan", "fleet", "timeline", "council", "slo", "ledger")
-WIDE_FOOTER = 100
+WIDE_FOOTER = 110
 _INSET = 2
 """Cells that a panel's padding takes off its width."""
 

@@ -12,8 +12,8 @@ from engine.answering.briefing import order_of
 from engine.answering.ids import parse
 from engine.answering.library import Library
 from engine.answering.others import with_others
+from engine.answering.plain_answer import answer
 from engine.answering.rewriting import first_line, rewritten
-from engine.answering.template import answer
 from engine.paths import RunPaths
 from engine.postmortem.past import ledger_at
 from engine.postmortem.plain import plain

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator
 
 from engine.answering.ids import incident_id, seen_id
 from engine.answering.masking import masked, release_name
+from engine.answering.plain_answer import Known, number_of
 from engine.answering.quoting import of_runbooks
-from engine.answering.template import Known, number_of
 from engine.postmortem.model import Postmortem, Suspect
 from engine.postmortem.wording import broke_in_words, span_in_words
 from engine.scribe.order import Cause, Order, Piece, Task

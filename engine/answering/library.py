@@ -11,11 +11,11 @@ from engine.answering.first_line import unanswerable
 from engine.answering.ideas import plain_word
 from engine.answering.ids import Opened, at_ms, runbook_id
 from engine.answering.kept_answers import kept
+from engine.answering.plain_answer import Known
 from engine.answering.question import Aim, Question, about, alike, understand, words_of
 from engine.answering.quoting import fitting, sought_for
 from engine.answering.releases import releases_in
 from engine.answering.standing_out import SPAN_MS, as_seen, standing_out
-from engine.answering.template import Known
 from engine.answering.users import Served, felt_by_users, served_in, with_links
 from engine.cluster.fleet_manifest import Manifest
 from engine.codec import Malformed

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from engine.answering.briefing import TOLD_BY_OTHERS
 from engine.answering.ids import runbook_id, told_id
 from engine.answering.kept_answers import Kept, keep
+from engine.answering.plain_answer import Known
 from engine.answering.quoting import MOST_RUNBOOKS, of_runbooks, of_tools, sought_for
-from engine.answering.template import Known
 from engine.clock import SystemClock
 from engine.codec import Malformed
 from engine.library.entry import Source

@@ -11,7 +11,7 @@ import msgspec
 from engine.answering.answer import Answer, Statement, in_words
 from engine.answering.ids import parse
 from engine.answering.library import Library
-from engine.answering.template import answer
+from engine.answering.plain_answer import answer
 from engine.assistant.answers import commands_for, evidence_of, state_in_words
 from engine.assistant.values import Helping, helps, incidents_of
 from engine.clock import SystemClock

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from engine.answering.answer import Answer
     from engine.answering.library import Library
-    from engine.answering.template import Known
+    from engine.answering.plain_answer import Known
     from engine.scribe.order import Order, Written
 
     More = Callable[[Order], Order]
@@ -112,8 +112,8 @@ def _answer(
     from engine.answering.briefing import order_of
     from engine.answering.given import about_change
     from engine.answering.others import with_others
+    from engine.answering.plain_answer import answer
     from engine.answering.rewriting import first_line, with_story
-    from engine.answering.template import answer
     from engine.postmortem.past import zone_at
     from engine.postmortem.template import Format, write
     from engine.scribe.order import Task

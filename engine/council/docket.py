@@ -8,7 +8,6 @@ operation nothing stays in the state, but for the id of an operator's command.
 
 from collections.abc import Callable, Iterable, Sequence
 
-from engine.cluster.action_catalogue import tag_of
 from engine.cluster.charter import Changes
 from engine.cluster.constitution import are_enough, period_of
 from engine.cluster.fleet_manifest import Manifest
@@ -16,6 +15,7 @@ from engine.cluster.genesis import Genesis
 from engine.cluster.law import founding_law
 from engine.cluster.policy import Rules
 from engine.codec import digest_of, encode
+from engine.council.earned_trust import has_earned_trust
 from engine.council.state import (
     Attempt,
     Case,
@@ -26,7 +26,6 @@ from engine.council.state import (
     Remembered,
     Timed,
     in_order,
-    record_key,
 )
 from engine.signing import Verifier
 from engine.vocabulary import (
@@ -156,8 +155,7 @@ class Docket:
         mode = self.law.mode(plan)
         if mode is not Policy.AUTO or not self.manifest.earns_trust:
             return mode
-        records = (self.records.get(record_key(it.service, tag_of(it))) for it in plan.actions)
-        return mode if all(it is not None and it.helped for it in records) else Policy.ASK
+        return mode if has_earned_trust(plan, self.records) else Policy.ASK
 
     def next_key(self, subject: str) -> IncidentKey:
         """The key that a new incident about ``subject`` would have."""

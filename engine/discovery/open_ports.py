@@ -11,7 +11,7 @@ import msgspec
 
 from engine.discovery.processes import shares_our_network
 from engine.orchestrators.found import Found, kind_of
-from engine.telemetry.adapters.in_turn import TCP, accepts
+from engine.telemetry.adapters.health_probe import TCP, accepts
 
 __all__ = ["with_open_ports"]
 

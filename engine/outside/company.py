@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from engine.outside.target import Watched
-from engine.telemetry.adapters.in_turn import TCP, answer_of
+from engine.telemetry.adapters.health_probe import TCP, answer_of
 from engine.telemetry.samples import HealthAnswer
 from engine.teller.settings import LOOPBACK, Tell
 from engine.teller.ways.pagerduty import EVENTS

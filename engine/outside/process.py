@@ -19,7 +19,7 @@ from engine.outside.outage import Memory
 from engine.outside.target import SwarmLink, Watched
 from engine.outside.telling import names_anybody, tell_people
 from engine.outside.words import reason_in, situation_of
-from engine.telemetry.adapters.in_turn import InTurn, Question, Said
+from engine.telemetry.adapters.health_probe import InTurn, Question, Said
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.turns import Heard, Place
 from engine.teller.settings import LOOPBACK

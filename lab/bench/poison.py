@@ -17,8 +17,8 @@ from msgspec.structs import replace
 
 from engine.answering.briefing import order_of
 from engine.answering.library import Library
+from engine.answering.plain_answer import Known
 from engine.answering.standing_out import Oddity
-from engine.answering.template import Known
 from engine.codec import encode
 from engine.postmortem.model import Postmortem, Proof, Reason
 from engine.postmortem.wording import reason_in_words

@@ -13,7 +13,7 @@ import structlog
 
 from engine.answered_before import AnsweredBefore
 from engine.clock import Clock
-from engine.telemetry.adapters.in_turn import (
+from engine.telemetry.adapters.health_probe import (
     TCP,
     InTurn,
     Question,

@@ -19,7 +19,7 @@ from engine.cluster.entrance import who_answers_users
 from engine.cluster.fleet_manifest import Manifest
 from engine.codec import Malformed
 from engine.stream.state import PROMISE_SOURCE
-from engine.telemetry.adapters.in_turn import InTurn, Question, Said, answer_of
+from engine.telemetry.adapters.health_probe import InTurn, Question, Said, answer_of
 from engine.telemetry.adapters.prometheus_api import bounded, headers_of
 from engine.telemetry.adapters.prometheus_settings import Asked
 from engine.telemetry.samples import (

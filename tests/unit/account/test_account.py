@@ -11,8 +11,8 @@ from engine.account.phrases import TOLD, deed
 from engine.account.words import alerted, done, headline, sentence, share, story
 from engine.agents.sources import sources_of
 from engine.answering.briefing import order_of
+from engine.answering.plain_answer import Known
 from engine.answering.question import Question
-from engine.answering.template import Known
 from engine.paths import SIGHTINGS
 from engine.postmortem.past import Past
 from engine.projection.situation import ended, troubles

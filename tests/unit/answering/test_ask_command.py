@@ -272,7 +272,7 @@ def test_a_service_that_is_asked_about_is_told_first(
     run: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     see(run, *[calm()] * 30)
-    monkeypatch.setattr("engine.answering.template.FRESH_MS", 1 << 60)
+    monkeypatch.setattr("engine.answering.plain_answer.FRESH_MS", 1 << 60)
 
     assert ask(run, "is redis well?") == 0
 

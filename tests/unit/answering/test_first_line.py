@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from engine.answering.library import Library
-from engine.answering.template import answer
+from engine.answering.plain_answer import answer
 from engine.vocabulary import FaultKind
 from tests.court import Court
 from tests.unit.answering.shop_week import NOW, Week, write_week

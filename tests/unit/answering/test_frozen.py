@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from engine.answering.answer import in_words
+from engine.answering.plain_answer import Known, answer
 from engine.answering.question import understand
-from engine.answering.template import Known, answer
 from tests.court import MANIFEST
 
 NOW = datetime(2026, 1, 31, 12, tzinfo=UTC)

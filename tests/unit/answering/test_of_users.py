@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from engine.answering.library import Library
+from engine.answering.plain_answer import answer
 from engine.answering.question import about, understand
-from engine.answering.template import answer
 from engine.answering.users import Served, felt_by_users, served_in
 from engine.cluster.fleet_manifest import CallSpec
 from engine.stream.past import PastIncident

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.answering.template import Known
+from engine.answering.plain_answer import Known
 from engine.scribe.checks import read
 from engine.scribe.prompt import brief
 from engine.scribe.writer import marks_of

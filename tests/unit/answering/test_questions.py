@@ -10,7 +10,7 @@ import pytest
 
 from engine.answering.first_line import NOT_SAID
 from engine.answering.library import Library
-from engine.answering.template import answer
+from engine.answering.plain_answer import answer
 from tests.unit.answering.shop_week import NOW, write_week
 
 HERE = Path(__file__).parent

@@ -12,7 +12,7 @@ import main
 from engine.answering.briefing import order_of
 from engine.answering.library import Library
 from engine.answering.others import with_others
-from engine.answering.template import Known
+from engine.answering.plain_answer import Known
 from engine.paths import RunPaths
 from engine.scribe.checks import read
 from engine.scribe.lookup import Hit, Hits, Lookup

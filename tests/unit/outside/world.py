@@ -5,7 +5,7 @@ from collections.abc import Callable
 from engine.outside.judging import Judge
 from engine.outside.outage import Memory, Outage
 from engine.outside.process import PLACE, answer_in
-from engine.telemetry.adapters.in_turn import Said
+from engine.telemetry.adapters.health_probe import Said
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.turns import Ask, Drop, Told, Visits
 from engine.vocabulary import Probed

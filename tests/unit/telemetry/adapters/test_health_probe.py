@@ -8,7 +8,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.clock import SystemClock
-from engine.telemetry.adapters.in_turn import InTurn, Question, Said, answer_of, asked_about
+from engine.telemetry.adapters.health_probe import InTurn, Question, Said, answer_of, asked_about
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.turns import Heard, Place
 
