@@ -6,7 +6,6 @@ import pytest
 
 from lab.aws_emulator.addresses import Addresses
 from lab.aws_emulator.launcher import (
-    KEPT_AFTER_END,
     Launcher,
     NotFound,
     UnknownImage,
@@ -111,13 +110,15 @@ def test_what_runs_is_not_removed_unless_it_must(tmp_path: Path) -> None:
     assert container.status == "exited"
 
 
-def test_a_crash_loop_fills_nothing(tmp_path: Path) -> None:
+def test_a_crash_loop_fills_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    kept = 3
+    monkeypatch.setattr("lab.aws_emulator.launcher.KEPT_AFTER_END", kept)
     launcher = Launcher(tmp_path, Addresses(4566))
-    for _ in range(KEPT_AFTER_END + 8):
+    for _ in range(kept + 3):
         launcher.run("shell", ["true"]).wait()
     launcher.run("shell", ["true"]).wait()
 
-    assert len(launcher.list()) <= KEPT_AFTER_END + 1
+    assert len(launcher.list()) <= kept + 1
 
 
 def test_a_program_that_is_not_there_is_an_error(tmp_path: Path) -> None:

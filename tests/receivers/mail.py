@@ -122,7 +122,7 @@ def mail_server(
 ) -> Generator[MailServer]:
     """A server that is open, and ends with the block."""
     server = MailServer(folder, on_change, port)
-    thread = threading.Thread(target=server.serve_forever, args=(0.05,))
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
     thread.start()
     try:
         yield server

@@ -4,6 +4,7 @@ import time
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from chaos.drill.environment import World
 from chaos.drill.experiments import draw
@@ -12,6 +13,8 @@ from chaos.faults.fault import Effect
 from chaos.fleet.fault_requests import DrillAnswer, Intervention
 from chaos.fleet.judge import SECOND_NS, Second
 from engine.paths import RunPaths
+
+pytestmark = pytest.mark.usefixtures("hurried")
 
 
 class Faults:

@@ -29,7 +29,7 @@ class Tools:
         """Have ``tool`` print the answer to the first word that it is asked with and knows."""
         path = self.folder / tool
         path.write_text(
-            f"#!{sys.executable}\nimport sys\n"
+            f"#!{sys.executable} -S\nimport sys\n"
             f"for word, (code, text) in {answers!r}.items():\n"
             "    if word in sys.argv:\n"
             "        print(text, file=sys.stderr if code else sys.stdout)\n"
@@ -50,6 +50,10 @@ class Tools:
         )
 
 
+async def _refused(*_: object) -> None:
+    raise ConnectionRefusedError
+
+
 @pytest.fixture
 def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tools:
     folder = tmp_path / "bin"
@@ -57,6 +61,9 @@ def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tools:
     monkeypatch.setenv("PATH", str(folder))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.chdir(tmp_path)
+    # These services are on paper: they have no connections to watch, and their ports may be anybody's.
+    monkeypatch.setattr("engine.discovery.look_around.WATCHED_S", 0.0)
+    monkeypatch.setattr("asyncio.selector_events.BaseSelectorEventLoop.sock_connect", _refused)
     return Tools(folder)
 
 
@@ -93,7 +100,7 @@ async def test_a_tool_that_is_missing_refuses_or_says_nonsense_is_one_line(tools
 
 async def test_a_tool_that_hangs_is_ended(tools: Tools) -> None:
     path = tools.folder / "slow"
-    path.write_text(f"#!{sys.executable}\nimport time\ntime.sleep(60)")
+    path.write_text(f"#!{sys.executable} -S\nimport time\ntime.sleep(60)")
     path.chmod(0o755)
 
     with pytest.raises(Silent, match=r"slow does not answer within 0.3 s"):
@@ -127,7 +134,7 @@ async def test_a_cluster_is_asked_in_its_context_and_says_what_we_may(tools: Too
     assert looked.mend == "main.py connect --rights"
 
 
-KUBECTL = """#!{python}
+KUBECTL = """#!{python} -S
 import json, sys
 words = sys.argv[1:]
 place = next((it.partition("=")[2] for it in words if it.startswith("--namespace=")), "")
@@ -184,7 +191,7 @@ async def test_an_account_of_programs_looks_at_home_first(tools: Tools) -> None:
     assert [it.name for it in looked.services] == ["orders"]
 
 
-STRICT = """#!{python}
+STRICT = """#!{python} -S
 import json, sys
 words = sys.argv[1:]
 place = next((it.partition("=")[2] for it in words if it.startswith("--namespace=")), "")

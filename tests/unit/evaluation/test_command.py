@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.in_process import run_main
 from tests.recordings import write_recording
 
 REPOSITORY = Path(__file__).resolve().parents[3]
@@ -15,6 +16,7 @@ SAMPLES = [(60.0 * minute, "a", "cpu", 1.0) for minute in range(10)]
 
 
 def evaluate(*arguments: object) -> subprocess.CompletedProcess[str]:
+    """In a process of its own, since it forks its workers."""
     return subprocess.run(
         [sys.executable, "main.py", "evaluate", *map(str, arguments)],
         cwd=REPOSITORY,
@@ -65,8 +67,12 @@ def test_one_unreadable_recording_costs_no_other_its_line(sets: Path, tmp_path: 
         ([".", "--out", "x", "--objective", "1000/5"], "write PERMILLE/MS, such as 990/1000"),
     ],
 )
-def test_a_question_without_sense_is_one_line(arguments: list[str], why: str) -> None:
-    answer = evaluate(*arguments)
+def test_a_question_without_sense_is_one_line(
+    arguments: list[str], why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+
+    answer = run_main("evaluate", *arguments)
 
     assert answer.returncode != 0
     assert why in answer.stderr
@@ -84,9 +90,13 @@ def test_onsets_that_are_none_are_refused(sets: Path, tmp_path: Path) -> None:
 
 
 def test_interrupted_it_leaves_nothing_behind(tmp_path: Path) -> None:
-    samples = [(60.0 * minute, "a", "cpu", 1.0) for minute in range(400)]
+    samples = [(60.0 * minute, "a", "cpu", 1.0) for minute in range(100)]
     for number in range(60):
-        write_recording(tmp_path / f"sets/r{number:02}", samples, end=40_000)
+        # Those before the interruption are short; the others would take many seconds.
+        if number < 10:
+            write_recording(tmp_path / f"sets/r{number:02}", SAMPLES)
+        else:
+            write_recording(tmp_path / f"sets/r{number:02}", samples, end=10_000)
     command = [sys.executable, "main.py", "evaluate", tmp_path / "sets", "--out", tmp_path / "out"]
     running = subprocess.Popen(
         [*map(str, command), "--jobs", "1"], cwd=REPOSITORY, stderr=subprocess.PIPE, text=True

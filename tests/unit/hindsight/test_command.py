@@ -7,6 +7,7 @@ import math
 import random
 import time
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -26,6 +27,7 @@ def is_ill(service, at_s):
     return service == "payments" and FAILS_S <= at_s < FAILS_S + FOR_S
 
 
+@cache
 def noise(service, at_s, name):
     return random.Random(f"{service}{name}{at_s}").gauss(1.0, 0.05)
 
@@ -224,9 +226,9 @@ def test_a_log_whose_service_nobody_can_tell_is_a_mistake_with_its_remedy(shop, 
     assert "--log SERVICE=/var/log/strange.log" in capsys.readouterr().err
 
 
-def test_settings_that_are_there_stay_as_they_are(shop, tmp_path):
+def test_settings_that_are_there_stay_as_they_are(unjudged, tmp_path):
     (tmp_path / "hindsight.toml").write_text("# mine")
-    assert ask(shop) == 0
+    assert ask(unjudged) == 0
     assert (tmp_path / "hindsight.toml").read_text() == "# mine"
 
 

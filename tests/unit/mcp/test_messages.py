@@ -201,14 +201,15 @@ def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
 @pytest.mark.parametrize(
     ("program", "why"),
     [
-        ("import time; time.sleep(60)", "it took more than 3 s"),
+        ("import time; time.sleep(60)", "it took more than 1 s"),
         ("print('hello, world')", "no message of JSON-RPC"),
         ("", "it ended in the middle of a request"),
         ("exit('LOGS_TOKEN is not set')", "in the middle of a request; it said: LOGS_TOKEN is not"),
     ],
 )
 async def test_what_is_no_server_is_an_answer_too(program: str, why: str) -> None:
-    server = ForeignServer({"a": {}, "b": {}}, (sys.executable, "-c", program), timeout_s=3)
+    timeout_s = 1 if "sleep" in program else 30
+    server = ForeignServer({"a": {}, "b": {}}, (sys.executable, "-c", program), timeout_s=timeout_s)
     nowhere = ForeignServer({"c": {}}, ("/nowhere/at-all",))
 
     first, second, third = await ask_all({"x": server, "y": nowhere}, CASE)

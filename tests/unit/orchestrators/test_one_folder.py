@@ -24,6 +24,9 @@ class Copy:
         shutil.copytree(ROOT / "engine", folder / "engine")
         shutil.copy(ROOT / "main.py", folder)
         shutil.copytree(Path(__file__).with_name("herd"), self.herd)
+        # Its one service has no connections that would be worth watching.
+        with (folder / "engine/discovery/look_around.py").open("a") as file:
+            file.write("WATCHED_S = 0.0\n")
         (folder / "herd").write_text(TOOL.format(folder=folder))
         (folder / "herd").chmod(0o700)
 

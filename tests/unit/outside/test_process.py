@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
@@ -11,6 +11,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer, unused_port
 from msgspec.structs import replace
 
+from engine.clock import SystemClock
 from engine.codec import Malformed
 from engine.outside.process import watch_from_outside
 from engine.outside.target import Watched
@@ -18,14 +19,23 @@ from engine.outside.telling import read_ways
 from engine.teller.settings import Orders, Tell
 from engine.vocabulary import Probed
 from tests.receivers.office import Office, open_office
-from tests.unit.outside.hurried import HurriedClock, run_hurried
-from tests.until import until
+from tests.until import Patience
+
+pytestmark = pytest.mark.usefixtures("hurried")
+
+
+async def until(condition: Callable[[], object]) -> None:
+    """A watcher takes minutes to be sure, so this is more patient than others, and looks less often."""
+    patience = Patience(450)
+    while not condition():
+        assert not patience.is_over(), f"it never came to {condition}"
+        await asyncio.sleep(0.1)
 
 
 class Swarm:
     """What the watcher has of it."""
 
-    def __init__(self, clock: HurriedClock) -> None:
+    def __init__(self, clock: SystemClock) -> None:
         self._clock = clock
         self._last_ms: int | None = None
         self.is_there = True
@@ -76,7 +86,7 @@ class Scene:
     """A watcher and all that it watches."""
 
     def __init__(self, folder: Path, office: Office, also: str) -> None:
-        self.office, self.clock, self.site = office, HurriedClock(), Site()
+        self.office, self.clock, self.site = office, SystemClock(), Site()
         self.swarm = Swarm(self.clock)
         office.secrets.joinpath("slack-app-token").unlink()
         file = folder / "outside.toml"
@@ -116,92 +126,80 @@ async def scene(folder: Path) -> AsyncGenerator[Scene]:
             await found.site.stop()
 
 
-@pytest.mark.slow
-def test_site_that_stops_and_then_hangs_is_one_message_until_it_was_seen_to_be_well(
+async def test_site_that_stops_and_then_hangs_is_one_message_until_it_was_seen_to_be_well(
     tmp_path: Path,
 ) -> None:
-    async def play() -> None:
-        async with scene(tmp_path) as it, it.watcher():
-            site, alerts = it.site, it.office.pagerduty.alerts
+    async with scene(tmp_path) as it, it.watcher():
+        site, alerts = it.site, it.office.pagerduty.alerts
+        await until(lambda: it.swarm.said)
+        assert not it.message
+
+        await site.stop()
+        await until(lambda: "its swarm sees nothing wrong" in it.message)
+        await until(lambda: alerts)
+        site.hangs = True
+        await site.start()
+        asked = site.asked
+        await until(lambda: site.asked > asked + 3)
+        assert "does not answer" in it.message
+
+        site.hangs = False
+        await until(lambda: "It is over" in it.message)
+        await until(lambda: alerts[0]["status"] == "resolved")
+        assert len(alerts) == 1
+        assert [said.green for said in it.swarm.said] == [True, False, True]
+        assert "secret-page" not in str((it.office.slack.messages, it.office.pagerduty.events))
+
+
+async def test_whole_site_that_is_gone_is_told_once_although_the_watcher_starts_anew(
+    tmp_path: Path,
+) -> None:
+    async with scene(tmp_path) as it:
+        async with it.watcher():
             await until(lambda: it.swarm.said)
-            assert not it.message
+            it.swarm.is_there = False
+            await it.site.stop()
+            await until(lambda: "Neither the site nor its swarm answers" in it.message)
 
-            await site.stop()
-            await until(lambda: "its swarm sees nothing wrong" in it.message)
-            await until(lambda: alerts)
-            site.hangs = True
-            await site.start()
-            asked = site.asked
-            await until(lambda: site.asked > asked + 3)
-            assert "does not answer" in it.message
-
-            site.hangs = False
+        async with it.watcher():
+            await it.site.start()
+            await until(lambda: "The site answers again" in it.message)
+            it.swarm.is_there = True
             await until(lambda: "It is over" in it.message)
-            await until(lambda: alerts[0]["status"] == "resolved")
-            assert len(alerts) == 1
-            assert [said.green for said in it.swarm.said] == [True, False, True]
-            assert "secret-page" not in str((it.office.slack.messages, it.office.pagerduty.events))
-
-    run_hurried(play)
+            await until(lambda: it.office.pagerduty.alerts[0]["status"] == "resolved")
+        assert len(it.office.pagerduty.alerts) == 1
 
 
-@pytest.mark.slow
-def test_whole_site_that_is_gone_is_told_once_although_the_watcher_starts_anew(
+async def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_is_true(
     tmp_path: Path,
 ) -> None:
-    async def play() -> None:
-        async with scene(tmp_path) as it:
-            async with it.watcher():
-                await until(lambda: it.swarm.said)
-                it.swarm.is_there = False
-                await it.site.stop()
-                await until(lambda: "Neither the site nor its swarm answers" in it.message)
+    async with scene(tmp_path) as it, TestServer(web.Application()) as elsewhere:
+        heard, file = tmp_path / "heard", tmp_path / "outside.toml"
+        program = tmp_path / "page"
+        program.write_text(f"#!/bin/sh\ncat >> {heard}\n")
+        program.chmod(0o700)
+        file.write_text(f'[handover]\ncommand = ["{program}"]\n')
+        also = (str(elsewhere.make_url("/")),)
+        it.watched = replace(it.watched, ways=read_ways(file), also=also)
+        async with it.watcher():
+            await until(lambda: it.swarm.said)
+            it.swarm.is_there = False
+            await it.site.stop()
+            await elsewhere.close()
+            since_ms = it.clock.unix_ms()
+            await until(lambda: it.clock.unix_ms() - since_ms > 120_000)
+            assert not heard.exists()
 
-            async with it.watcher():
-                await it.site.start()
-                await until(lambda: "The site answers again" in it.message)
-                it.swarm.is_there = True
-                await until(lambda: "It is over" in it.message)
-                await until(lambda: it.office.pagerduty.alerts[0]["status"] == "resolved")
-            assert len(it.office.pagerduty.alerts) == 1
-
-    run_hurried(play)
-
-
-@pytest.mark.slow
-def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_is_true(
-    tmp_path: Path,
-) -> None:
-    async def play() -> None:
-        async with scene(tmp_path) as it, TestServer(web.Application()) as elsewhere:
-            heard, file = tmp_path / "heard", tmp_path / "outside.toml"
-            program = tmp_path / "page"
-            program.write_text(f"#!/bin/sh\ncat >> {heard}\n")
-            program.chmod(0o700)
-            file.write_text(f'[handover]\ncommand = ["{program}"]\n')
-            also = (str(elsewhere.make_url("/")),)
-            it.watched = replace(it.watched, ways=read_ways(file), also=also)
-            async with it.watcher():
-                await until(lambda: it.swarm.said)
-                it.swarm.is_there = False
-                await it.site.stop()
-                await elsewhere.close()
-                since_ms = it.clock.unix_ms()
-                await until(lambda: it.clock.unix_ms() - since_ms > 120_000)
-                assert not heard.exists()
-
-                it.swarm.is_there = True
-                await until(lambda: heard.exists() and heard.read_text().endswith("\n"))
-                alarm = json.loads(heard.read_text())["alarm"]
-                assert (alarm["kind"], alarm["id"]) == ("handed-over", "outside-site-1")
-
-    run_hurried(play)
+            it.swarm.is_there = True
+            await until(lambda: heard.exists() and heard.read_text().endswith("\n"))
+            alarm = json.loads(heard.read_text())["alarm"]
+            assert (alarm["kind"], alarm["id"]) == ("handed-over", "outside-site-1")
 
 
 async def test_watcher_that_could_tell_nobody_does_not_begin(tmp_path: Path) -> None:
     nobody = Watched("shop", "checkout", "http://127.0.0.1:9/", tmp_path, Orders())
     with pytest.raises(Malformed, match=r"\[tell\]"):
-        await watch_from_outside(nobody, Swarm(HurriedClock()), HurriedClock())
+        await watch_from_outside(nobody, Swarm(SystemClock()), SystemClock())
 
 
 async def test_watcher_that_could_not_know_whether_it_is_cut_off_does_not_begin(
@@ -210,4 +208,4 @@ async def test_watcher_that_could_not_know_whether_it_is_cut_off_does_not_begin(
     ways = Orders(Tell(command=("/bin/true",)))
     lonely = Watched("shop", "checkout", "http://127.0.0.1:9/", tmp_path, ways)
     with pytest.raises(Malformed, match="--also"):
-        await watch_from_outside(lonely, Swarm(HurriedClock()), HurriedClock())
+        await watch_from_outside(lonely, Swarm(SystemClock()), SystemClock())

@@ -18,6 +18,7 @@ from engine.scribe.writer import Writer
 from engine.vocabulary import FaultKind
 from tests.model_server import REFUSED_SCHEMAS, TOO_LONG, ModelServer, answer, open_model_server
 
+pytestmark = pytest.mark.usefixtures("hurried")
 ORDER = Order(
     task=Task.EXPLAIN,
     pieces=(

@@ -29,7 +29,6 @@ def readings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Readings:
     program = tmp_path / "program.py"
     program.write_text(PROGRAM)
     monkeypatch.setattr(reading_afar, "MAIN", program)
-    monkeypatch.setattr(reading_afar, "WITHIN_S", 5.0)
     clock, paths = SystemClock(), RunPaths(Path("run"))
     return Readings(paths, Replay(Court().council), VERIFIER, clock)
 
@@ -55,7 +54,6 @@ async def test_a_question_is_answered_by_the_command_itself(readings: Readings) 
     [
         (("ask", "fail"), "nothing\nis there"),
         (("ask", "much"), "too long to be sent"),
-        (("ask", "slow"), "does not answer within 5 s"),
         (("ask", "--ledger=x"), "own machine only"),
         (("engine",), "own machine only"),
         (("ask", "why\0"), "null byte"),
@@ -68,6 +66,18 @@ async def test_what_cannot_be_told_says_why(
 
     assert refused
     assert why in said
+    assert sys.executable not in said
+
+
+async def test_what_takes_too_long_says_so(
+    readings: Readings, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reading_afar, "WITHIN_S", 1.0)
+
+    said, refused = await _told(readings, _wish("ask", "slow"))
+
+    assert refused
+    assert "does not answer within 1 s" in said
     assert sys.executable not in said
 
 

@@ -31,6 +31,8 @@ from tests.story import calm
 from tests.unit.stream.watcher import TOKEN, Watcher
 from tests.until import until
 
+pytestmark = pytest.mark.usefixtures("hurried")
+
 
 async def _takes_all(command: Command) -> Reply:
     return Reply(command.id, True)

@@ -94,6 +94,7 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
             assert (watcher.link.resyncs, watcher.lost) == (0, 0)
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_faster_class_gets_more_of_the_same() -> None:
     async with (
         _hub().serving() as hub,
@@ -114,6 +115,7 @@ async def test_a_faster_class_gets_more_of_the_same() -> None:
 # --- coming back ---------------------------------------------------------------------------------
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_link_that_comes_back_goes_on_where_it_was() -> None:
     async with (
         _hub().serving() as hub,
@@ -160,7 +162,7 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
             number = 0
             while hub.counters.skipped < 5:
                 number += 1
-                state = replace(calm(), notices=(f"{number}" + "x" * 50_000,))
+                state = replace(calm(), notices=(f"{number}" + "x" * 400_000,))
                 hub.tell([replace(NOTE, incident=str(number))])
                 hub.publish(state)
                 await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
@@ -248,6 +250,7 @@ def _garbage(data: bytes) -> Attack:
     return attack
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_hostile_clients_cost_the_others_nothing() -> None:
     attacks = (
         *[_slow_loris] * 20,

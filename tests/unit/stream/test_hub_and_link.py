@@ -53,6 +53,7 @@ from engine.stream.wire import (
 from tests.story import calm, story
 from tests.until import until
 
+pytestmark = pytest.mark.usefixtures("hurried")
 TOKEN = "t" * 43
 L = TypeVar("L", bound=LinkEvent)
 
@@ -363,10 +364,7 @@ async def test_a_screen_that_takes_nothing_is_cut_off(monkeypatch: pytest.Monkey
             slow.transport.abort()
 
 
-async def test_a_screen_that_says_nothing_gets_less_and_is_told(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr("engine.stream.pace.ACK_S", 0.1)
+async def test_a_screen_that_says_nothing_gets_less_and_is_told() -> None:
     async with _hub().serving() as hub, _started(hub) as (silent, first):
         number, message = 0, cast("ServerMessage", first)
         while not isinstance(message, Status):

@@ -29,6 +29,7 @@ from tests.story import calm
 from tests.unit.stream.watcher import Watcher
 from tests.until import until
 
+pytestmark = pytest.mark.usefixtures("hurried")
 ANA = AuthorId("ana")
 NOW_MS = 1_000_000
 

@@ -24,6 +24,8 @@ from tests.story import story
 from tests.unit.stream.watcher import TOKEN, Watcher
 from tests.until import until
 
+pytestmark = pytest.mark.usefixtures("hurried")
+
 
 class _Taker:
     def __init__(self) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import subprocess
-import sys
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -29,8 +28,9 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
+from tests.in_process import run_main
 
-MAIN = Path(__file__).parents[3] / "main.py"
+pytestmark = pytest.mark.usefixtures("hurried")
 
 
 @pytest.fixture
@@ -45,8 +45,7 @@ def _issued(paths: RunPaths) -> Issued:
 
 
 def _token(paths: RunPaths, *words: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, str(MAIN), "token", "--run-dir", str(paths.root), *words]
-    return subprocess.run(argv, capture_output=True, text=True, check=False)
+    return run_main("token", "--run-dir", paths.root, *words)
 
 
 async def _refuses_all(command: Command) -> Reply:

@@ -43,6 +43,7 @@ async def clicks(office: Office, heard: list[Answer]) -> AsyncGenerator[SlackCli
                 await task
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_path: Path) -> None:
     heard: list[Answer] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
@@ -87,6 +88,7 @@ async def test_a_missing_scope_for_clicks_is_said(tmp_path: Path) -> None:
     assert "connections:write" in listening.why
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_slack_is_not_asked_on_and_on_for_sockets_that_it_ends(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.ends_sockets = "too_many_websockets"
@@ -100,6 +102,7 @@ async def test_slack_is_not_asked_on_and_on_for_sockets_that_it_ends(tmp_path: P
             await until(lambda: not listening.why)
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_pause_that_slack_asks_for_counts_for_sockets_too(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.pauses_s = [4]

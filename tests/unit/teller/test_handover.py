@@ -317,7 +317,7 @@ def hook() -> Iterator[type[Hook]]:
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), OneTest)
     OneTest.url = f"http://127.0.0.1:{server.server_address[1]}/hook"
-    thread = threading.Thread(target=server.serve_forever)
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
     thread.start()
     yield OneTest
     server.shutdown()

@@ -182,6 +182,7 @@ def test_a_refusal_is_a_status_of_any_length(why: str) -> None:
     assert status_pb2.Status.FromString(otlp.refusal(why)).message == why
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_who_sends_too_slowly_is_told_to_send_it_again(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -198,6 +199,7 @@ async def test_who_sends_too_slowly_is_told_to_send_it_again(
     assert "Connection: close" in answer
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_callers_who_never_finish_cost_the_others_nothing(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,0 +1,93 @@
+"""Time that hurries while the event loop only waits: real sockets, and minutes of waiting in a second.
+
+Work takes as long as it does, so a slow or busy machine is no nearer to a deadline than without this.
+It is for tests all of whose parties live in the event loop, or are threads and processes that the loop
+has started: while one of those is at work, time does not hurry.
+"""
+
+import asyncio
+import selectors
+import threading
+import time
+from asyncio.base_events import BaseEventLoop
+from collections.abc import Generator
+from typing import Any
+
+import pytest
+
+FASTER = 50
+"""A millisecond for which the kernel holds a packet back is still far below any deadline."""
+POLL_S = 0.001
+"""The selector cannot wait for less."""
+
+_monotonic_ns, _time_ns = time.monotonic_ns, time.time_ns
+_select = selectors.DefaultSelector.select
+_run_in_executor, _subprocess_exec = BaseEventLoop.run_in_executor, BaseEventLoop.subprocess_exec
+
+
+class Hurry:
+    """The clocks of the machine, ahead by all the waiting that was left out."""
+
+    def __init__(self) -> None:
+        self.ahead_ns = 0
+        self.jobs = list[asyncio.Future[Any]]()
+        self.children = list[asyncio.SubprocessTransport]()
+
+    def monotonic_ns(self) -> int:
+        return _monotonic_ns() + self.ahead_ns
+
+    def monotonic(self) -> float:
+        return self.monotonic_ns() / 1e9
+
+    def time_ns(self) -> int:
+        return _time_ns() + self.ahead_ns
+
+    def time(self) -> float:
+        return self.time_ns() / 1e9
+
+    def wait(self, selector: selectors.DefaultSelector, timeout_s: float | None) -> Any:
+        """What ``selector`` has to say within ``timeout_s`` of these clocks."""
+        if not timeout_s or self._is_held():
+            return _select(selector, timeout_s)
+        turn_s = min(timeout_s / FASTER, POLL_S)
+        if ready := _select(selector, 0):
+            return ready
+        time.sleep(turn_s)
+        if ready := _select(selector, 0):
+            return ready
+        self.ahead_ns += round(turn_s * (FASTER - 1) * 1e9)
+        return []
+
+    def _is_held(self) -> bool:
+        if threading.current_thread() is not threading.main_thread():
+            return True
+        self.jobs = [it for it in self.jobs if not it.done()]
+        self.children = [it for it in self.children if it.get_returncode() is None]
+        return bool(self.jobs or self.children)
+
+
+@pytest.fixture
+def hurried(monkeypatch: pytest.MonkeyPatch) -> Generator[Hurry]:
+    """Event loops and the clocks of ``time`` hurry during this test."""
+    hurry = Hurry()
+
+    def select(selector: selectors.DefaultSelector, timeout: float | None = None) -> Any:
+        return hurry.wait(selector, timeout)
+
+    def run_in_executor(*arguments: Any) -> asyncio.Future[Any]:
+        hurry.jobs.append(job := _run_in_executor(*arguments))
+        return job
+
+    async def subprocess_exec(*arguments: Any, **named: Any) -> Any:
+        transport, protocol = await _subprocess_exec(*arguments, **named)
+        hurry.children.append(transport)
+        return transport, protocol
+
+    monkeypatch.setattr(selectors.DefaultSelector, "select", select)
+    monkeypatch.setattr(BaseEventLoop, "run_in_executor", run_in_executor)
+    monkeypatch.setattr(BaseEventLoop, "subprocess_exec", subprocess_exec)
+    for name in ("monotonic", "monotonic_ns", "time", "time_ns"):
+        monkeypatch.setattr(time, name, getattr(hurry, name))
+    yield hurry
+    # A module that was imported meanwhile may have kept one of these clocks.
+    hurry.ahead_ns = 0
