@@ -159,10 +159,11 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
             await slow.send(encode_message(Start(lanes=(Lane.TIMELINE,))), text=True)
             await until(lambda: hub.clients == 2)
             slow.transport.pause_reading()
+            _narrow_towards(hub, narrow)
             number = 0
             while hub.counters.skipped < 5:
                 number += 1
-                state = replace(calm(), notices=(f"{number}" + "x" * 400_000,))
+                state = replace(calm(), notices=(f"{number}" + "x" * 50_000,))
                 hub.tell([replace(NOTE, incident=str(number))])
                 hub.publish(state)
                 await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
@@ -180,6 +181,14 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
     assert snapshot.skipped >= 5
     assert [int(event.incident) for event in told] == list(range(1, number + 1))
     assert healthy.link.resyncs == 0
+
+
+def _narrow_towards(hub: Hub, client: socket.socket) -> None:
+    """Else the kernel would first take megabytes for him."""
+    for peer in hub._admission._open:
+        if peer.transport.get_extra_info("peername") == client.getsockname():
+            sending = peer.transport.get_extra_info("socket")
+            sending.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65_536)
 
 
 def _as_frame(data: bytes | str) -> bytes:

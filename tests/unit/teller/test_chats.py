@@ -243,6 +243,7 @@ async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[Answer]]:
         await asyncio.gather(task, return_exceptions=True)
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_who_belongs_to_the_telegram_group_may_acknowledge_and_note(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
@@ -310,6 +311,7 @@ async def test_who_sees_the_discord_channel_may_acknowledge_and_note(tmp_path: P
         await until(lambda: chat.beats > 1, 5)
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, DISCORD) as it:
         it.office.discord.takes_connections = False

@@ -408,6 +408,7 @@ async def test_strangers_learn_nothing_and_do_not_keep_others_out(tmp_path: Path
             assert answer.status == 200
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_who_says_nothing_holds_a_place_for_a_moment_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -347,6 +347,7 @@ def test_a_panel_that_says_the_same_is_not_painted_again(
 
 @pytest.fixture
 def engine(tmp_path: Path) -> Generator[LiveEngine]:
+    """Asked for before ``opened``, it ends after the windows, and need not wait for their goodbye."""
     live = LiveEngine(tmp_path)
     yield live
     live.stop()
@@ -360,7 +361,7 @@ def waiting_plan() -> ScreenState:
 
 
 def test_without_an_engine_it_waits_visibly_and_then_connects(
-    qtbot: QtBot, opened: Opens, engine: LiveEngine
+    qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     window = opened(Wanted(place=engine.place))
     qtbot.waitUntil(lambda: window.panels.notices.card is not None, timeout=WITHIN_MS)
@@ -374,7 +375,7 @@ def test_without_an_engine_it_waits_visibly_and_then_connects(
     qtbot.waitUntil(lambda: window.panels.notices.card is None, timeout=WITHIN_MS)
 
 
-def test_messages_of_the_trace_are_drawn(qtbot: QtBot, opened: Opens, engine: LiveEngine) -> None:
+def test_messages_of_the_trace_are_drawn(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(story.calm())
     window = opened(Wanted(place=engine.place))
@@ -395,7 +396,7 @@ def test_messages_of_the_trace_are_drawn(qtbot: QtBot, opened: Opens, engine: Li
 
 @pytest.mark.parametrize("from_afar", [False, True])
 def test_a_plan_is_approved_by_key_after_one_question(
-    qtbot: QtBot, opened: Opens, engine: LiveEngine, *, from_afar: bool
+    qtbot: QtBot, engine: LiveEngine, opened: Opens, *, from_afar: bool
 ) -> None:
     engine.start()
     engine.publish(waiting_plan())
@@ -412,7 +413,7 @@ def test_a_plan_is_approved_by_key_after_one_question(
     qtbot.waitUntil(lambda: "on its way" in window.toast.text(), timeout=WITHIN_MS)
 
 
-def test_enter_is_the_safe_answer(qtbot: QtBot, opened: Opens, engine: LiveEngine) -> None:
+def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(story.calm())
     window = opened(Wanted(place=engine.place))
@@ -432,7 +433,7 @@ def test_enter_is_the_safe_answer(qtbot: QtBot, opened: Opens, engine: LiveEngin
 
 
 def test_a_question_about_a_plan_that_moved_on_is_void(
-    qtbot: QtBot, opened: Opens, engine: LiveEngine
+    qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     engine.start()
     state = waiting_plan()
@@ -453,7 +454,7 @@ def test_a_question_about_a_plan_that_moved_on_is_void(
     assert engine.commands == []
 
 
-def test_a_note_is_written_into_the_record(qtbot: QtBot, opened: Opens, engine: LiveEngine) -> None:
+def test_a_note_is_written_into_the_record(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(waiting_plan())
     window = opened(Wanted(place=engine.place))
@@ -475,7 +476,7 @@ def test_a_note_is_written_into_the_record(qtbot: QtBot, opened: Opens, engine: 
 
 
 def test_a_drill_is_chosen_confirmed_and_ordered(
-    qtbot: QtBot, opened: Opens, engine: LiveEngine
+    qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     engine.start()
     offered = DrillRow(running=False, offers=("kill-payments it dies", "quiet nothing is broken"))
@@ -502,7 +503,7 @@ def test_a_drill_is_chosen_confirmed_and_ordered(
 
 
 def test_the_deploy_drawer_orders_what_the_console_would(
-    qtbot: QtBot, opened: Opens, engine: LiveEngine
+    qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     engine.start()
     rows = {it.environment: it for it in (row("local", plan=PLAN), row("prod", good=3))}
