@@ -42,6 +42,8 @@ class MailServer(socketserver.ThreadingTCPServer):
 class Conversation(socketserver.StreamRequestHandler):
     """One client."""
 
+    disable_nagle_algorithm = True  # Else each second line of an answer waits for 40 ms.
+
     def finish(self) -> None:
         super().finish()
         self.connection.close()

@@ -1,6 +1,7 @@
 """What a watcher outside believes, and when."""
 
 import random
+from bisect import bisect_right
 
 import pytest
 
@@ -174,7 +175,7 @@ def spells(random_: random.Random, last: int) -> At:
     while at < last:
         at += random_.choice([5, 15, 30, 45, 90, 300, 600])
         edges.append(at)
-    return lambda second: sum(it <= second for it in edges) % 2 == 1
+    return lambda second: bisect_right(edges, second) % 2 == 1
 
 
 @pytest.mark.parametrize("seed", range(40))

@@ -167,6 +167,8 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
                 hub.tell([replace(NOTE, incident=str(number))])
                 hub.publish(state)
                 await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
+            # Through so narrow a window the kernel would take seconds to hand over what has waited.
+            narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
             slow.transport.resume_reading()
             told: list[Event] = []
             snapshot: Snapshot | None = None

@@ -19,6 +19,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import ServiceName
 from tests.shop_stream import SHOP, ShopStream
 
+pytestmark = pytest.mark.usefixtures("hurried")
 LINKS = b"""link_requests_total{caller="orders",callee="payments"} 10
 link_requests_total{caller="orders",callee="unheard-of"} 10
 link_errors_total{caller="orders",callee="payments"} broken

@@ -396,10 +396,8 @@ def _odd_lines(rng: random.Random) -> list[str]:
         "\n",
         "a",
     ]
-    mixed = [
-        "".join(rng.choice((*words, *odd, " ")) for _ in range(rng.randint(1, 900)))
-        for _ in range(150)
-    ]
+    pieces = (*words, *odd, " ")
+    mixed = ["".join(rng.choice(pieces) for _ in range(rng.randint(1, 900))) for _ in range(150)]
     return mixed + [(word * 9_000)[:9_000] for word in (*odd, *rng.sample(words, 40))]
 
 
