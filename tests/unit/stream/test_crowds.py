@@ -144,7 +144,8 @@ async def test_a_link_that_comes_back_goes_on_where_it_was() -> None:
 async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_had_waiting() -> None:
     async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as healthy:
         narrow = socket.create_connection(("127.0.0.1", _port(hub)))
-        narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        # With room for less than a packet, the kernel would take seconds to hand over what has waited.
+        narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 131_072)
         async with connect(
             hub.address,
             sock=narrow,
@@ -167,8 +168,6 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
                 hub.tell([replace(NOTE, incident=str(number))])
                 hub.publish(state)
                 await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
-            # Through so narrow a window the kernel would take seconds to hand over what has waited.
-            narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
             slow.transport.resume_reading()
             told: list[Event] = []
             snapshot: Snapshot | None = None
