@@ -108,7 +108,6 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: nothing was found, or the file cannot be read or written.
     """
-    from engine.cli import keep
     from engine.discovery.file_text import is_said_again
     from engine.discovery.look_around import look_around
     from engine.discovery.table import calls_lines, looked_lines, promise_lines, table_lines
@@ -136,7 +135,10 @@ def run(args: argparse.Namespace) -> int:
         _say(rights_text(found.services, getpass.getuser()))
         return 0
     if args.keep:
-        there = keep.promised_there(found.promise, found.services, where.context)
+        # It loads the whole engine, which takes longer than all else that is needed here.
+        from engine.cli.keep import promised_there
+
+        there = promised_there(found.promise, found.services, where.context)
         found = msgspec.structs.replace(found, promise=there)
     if found.services:
         _say("", *table_lines(found.services, found.metrics), "")
@@ -150,7 +152,9 @@ def run(args: argparse.Namespace) -> int:
     if found.promise and not found.promise.is_reached:
         found = msgspec.structs.replace(found, promise=None)
     if args.keep:
-        keep.check(args.file, found.services, where.context, args.image)
+        from engine.cli.keep import check as check_keeping
+
+        check_keeping(args.file, found.services, where.context, args.image)
     again = False
     if args.file.exists():
         again = bool(args.may) and is_said_again(toml_text(args.file), args.may)
@@ -158,7 +162,9 @@ def run(args: argparse.Namespace) -> int:
     else:
         _write(args, found, questions)
     if args.keep:
-        return keep.keep(args.file, found.services, where.context, args.image, questions)
+        from engine.cli.keep import keep
+
+        return keep(args.file, found.services, where.context, args.image, questions)
     if args.no_start:
         _say(f"watch with: main.py engine --config {args.file}")
         return 0

@@ -20,6 +20,7 @@ from engine.resources.reader import Reader
 from engine.vocabulary import Adjust, EndSession, Knob, OutcomeKind, ServiceName
 from tests.until import until
 
+pytestmark = pytest.mark.usefixtures("hurried")
 NAME = ServiceName("legacy")
 KEY, UNDO = ActionKey(bytes(32), 0), ActionKey(bytes(32), 0, undo=True)
 SHED = Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=60)

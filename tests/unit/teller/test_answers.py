@@ -66,6 +66,7 @@ async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_
     ]
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_click_that_makes_no_sense_ends_nothing(tmp_path: Path) -> None:
     heard: list[Answer] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
@@ -79,6 +80,7 @@ async def test_a_click_that_makes_no_sense_ends_nothing(tmp_path: Path) -> None:
     assert len(heard) == 1
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_missing_scope_for_clicks_is_said(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.scopes.remove("connections:write")
