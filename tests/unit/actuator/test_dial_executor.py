@@ -20,7 +20,6 @@ from engine.resources.reader import Reader
 from engine.vocabulary import Adjust, EndSession, Knob, OutcomeKind, ServiceName
 from tests.until import until
 
-pytestmark = pytest.mark.usefixtures("hurried")
 NAME = ServiceName("legacy")
 KEY, UNDO = ActionKey(bytes(32), 0), ActionKey(bytes(32), 0, undo=True)
 SHED = Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=60)
@@ -109,6 +108,7 @@ async def test_a_dial_is_told_turned_once_for_its_key_and_turned_back_by_the_und
     assert (machine.value(), machine.memory.lapses()) == ("1000", {})
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_began_anew(
     machine: Machine,
 ) -> None:
@@ -126,6 +126,7 @@ async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_be
     assert machine.value() == "1000"
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_what_somebody_has_turned_since_is_left_to_him(machine: Machine) -> None:
     hands = machine.start()
     await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=1))
