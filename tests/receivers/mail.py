@@ -42,6 +42,8 @@ class MailServer(socketserver.ThreadingTCPServer):
 class Conversation(socketserver.StreamRequestHandler):
     """One client."""
 
+    disable_nagle_algorithm = True  # Else each second line of an answer waits for 40 ms.
+
     def finish(self) -> None:
         super().finish()
         self.connection.close()
@@ -122,7 +124,7 @@ def mail_server(
 ) -> Generator[MailServer]:
     """A server that is open, and ends with the block."""
     server = MailServer(folder, on_change, port)
-    thread = threading.Thread(target=server.serve_forever, args=(0.05,))
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
     thread.start()
     try:
         yield server

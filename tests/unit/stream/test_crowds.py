@@ -94,6 +94,7 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
             assert (watcher.link.resyncs, watcher.lost) == (0, 0)
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_faster_class_gets_more_of_the_same() -> None:
     async with (
         _hub().serving() as hub,
@@ -114,6 +115,7 @@ async def test_a_faster_class_gets_more_of_the_same() -> None:
 # --- coming back ---------------------------------------------------------------------------------
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_a_link_that_comes_back_goes_on_where_it_was() -> None:
     async with (
         _hub().serving() as hub,
@@ -142,7 +144,8 @@ async def test_a_link_that_comes_back_goes_on_where_it_was() -> None:
 async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_had_waiting() -> None:
     async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as healthy:
         narrow = socket.create_connection(("127.0.0.1", _port(hub)))
-        narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        # With room for less than a packet, the kernel would take seconds to hand over what has waited.
+        narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 131_072)
         async with connect(
             hub.address,
             sock=narrow,
@@ -157,6 +160,7 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
             await slow.send(encode_message(Start(lanes=(Lane.TIMELINE,))), text=True)
             await until(lambda: hub.clients == 2)
             slow.transport.pause_reading()
+            _narrow_towards(hub, narrow)
             number = 0
             while hub.counters.skipped < 5:
                 number += 1
@@ -178,6 +182,14 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
     assert snapshot.skipped >= 5
     assert [int(event.incident) for event in told] == list(range(1, number + 1))
     assert healthy.link.resyncs == 0
+
+
+def _narrow_towards(hub: Hub, client: socket.socket) -> None:
+    """Else the kernel would first take megabytes for him."""
+    for peer in hub._admission._open:
+        if peer.transport.get_extra_info("peername") == client.getsockname():
+            sending = peer.transport.get_extra_info("socket")
+            sending.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65_536)
 
 
 def _as_frame(data: bytes | str) -> bytes:
@@ -248,6 +260,7 @@ def _garbage(data: bytes) -> Attack:
     return attack
 
 
+@pytest.mark.usefixtures("hurried")
 async def test_hostile_clients_cost_the_others_nothing() -> None:
     attacks = (
         *[_slow_loris] * 20,
