@@ -79,6 +79,42 @@ def healthy_clusters() -> Cases:
         yield name, lambda it=it: float(not first_named(it))
 
 
+def rare_clusters() -> Cases:
+    """Made up for one rule each, where no other cluster asks for it: what is said first, and since when."""
+    from engine.cluster.complaints import ComplaintKind
+    from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
+    from tests.unit.kubernetes import test_complaints as judged
+
+    ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
+    lacks = container("CreateContainerConfigError", 'secret "key" not found') | {"name": "beside"}
+
+    def is_missing(*pods: dict[str, object]) -> float:
+        """Else a restart is tried in vain, or people wait for it to pass."""
+        return float(
+            judged.told(workload("orders", *pods))["orders"][0].kind is ComplaintKind.MISSING
+        )
+
+    def is_given_its_time() -> float:
+        refused = said("FailedCreate", 'pods "orders-2-x" is forbidden: exceeded quota: shop')
+        things = workload("orders", events=(refused,))
+        things[-1]["firstTimestamp"] = LATER
+        return float(judged.told(things)["orders"][0].since_ms == judged.NOW_MS - 60_000)
+
+    yield "one container ends, another lacks a secret", partial(is_missing, pod(ends, lacks))
+    yield "one pod ends, another lacks a secret", partial(is_missing, pod(ends), pod(lacks))
+    no_key = 'MountVolume.SetUp failed for volume "key" : references non-existent secret key: token'
+    key = {"name": "key", "secret": {"secretName": "key"}}
+    yield (
+        "a secret lacks a key",
+        partial(is_missing, waits(said("FailedMount", no_key), volumes=(key,))),
+    )
+    yield "an old workload has just been refused a pod", is_given_its_time
+    hangs = judged.test_a_pod_that_was_ready_and_is_not_any_more_gets_no_further_minute
+    yield "a pod hangs soon after its start", partial(_holds, partial(hangs, "07:05:20", True))
+    idle = judged.test_controllers_that_see_no_order_are_to_blame_and_a_restart_cannot_help
+    yield "controllers stand still", partial(_holds, idle)
+
+
 def little_system() -> Cases:
     """Five made-up services that break in many ways, or do not: noticed in time, and the right one named first."""
     from tests.unit.detection import test_kinds_of_fault as broken
@@ -133,20 +169,48 @@ def one_source() -> Cases:
         yield line, partial(is_first, "pay", LogRecord, partial(crying, "shop", "ERROR", (line,)))
 
 
+def _holds(test: Callable[[], None]) -> float:
+    try:
+        test()
+    except AssertionError:
+        return 0.0
+    return 1.0
+
+
+def _soon(took_s: float | None, most_s: float) -> float:
+    """1 for at once, 0 for ``most_s`` or never."""
+    return 0.0 if took_s is None else max(0.0, 1.0 - took_s / most_s)
+
+
+def counted_alarms() -> Cases:
+    """The little system's metrics: one alarm for one fault, two for two that are far apart, and soon."""
+    from msgspec.structs import replace
+
+    from engine.telemetry.records import Point
+    from tests.little_system import ONSET_S, Record, Trouble, records
+    from tests.unit.detection.test_kinds_of_fault import noticed
+
+    def half_each(trouble: Trouble, *busy: str) -> float:
+        def told(it: Record) -> Record:
+            is_hit = isinstance(it, Point) and it.service in busy and it.metric == "cpu_pct"
+            return replace(it, value=4 * it.value) if is_hit and it.t >= ONSET_S else it
+
+        alarms, _ = noticed(map(told, records(trouble, spans=False, logs=False)))
+        took_s = alarms[0].at_s - ONSET_S if alarms else None
+        return ((len(alarms) == bool(trouble.kind) + len(busy)) + _soon(took_s, 180)) / 2
+
+    for kind in ("hot", "slow", "failing"):
+        yield kind, partial(half_each, Trouble("pay", kind))
+    yield "two at once", partial(half_each, Trouble(), "search", "store")
+
+
 def live_fleet() -> Cases:
     """Made-up fleets that are watched while they run: what lasts and hurts is believed, and only that."""
     from tests.unit.detection import test_live_detector as live
 
-    def holds(test: Callable[[], None]) -> float:
-        try:
-            test()
-        except AssertionError:
-            return 0.0
-        return 1.0
-
     for name, test in vars(live).items():
         if name.startswith("test_") and not test.__code__.co_argcount:
-            yield name, partial(holds, test)
+            yield name, partial(_holds, test)
     yield "healthy", lambda: float(live.watched(live.bursts, 400) == [])
 
 
@@ -196,15 +260,116 @@ def wrong_plans() -> Cases:
     yield from ((f"seed {seed}", partial(share, seed)) for seed in range(SEEDS))
 
 
+def guards() -> Cases:
+    """What would be done in vain, in ways that ``wrong_plans`` never draws: how many agents refuse it."""
+    from engine.cluster import action_catalogue
+    from engine.vocabulary import (
+        Adjust,
+        Evidence,
+        FaultKind,
+        Hypothesis,
+        Knob,
+        Repair,
+        RestartService,
+        RollBack,
+        Signal,
+        SignalKind,
+        Verdict,
+    )
+    from lab.bench.council import BRAINS
+    from lab.bench.counted_shop import SHOP, Harm
+    from tests.unit.agents import test_detection, test_mind, test_repair_planning
+    from tests.unit.agents.test_unpunctual import (
+        CATALOG,
+        PUNCTUAL_MS,
+        SHORT_MS,
+        Machine,
+        overloaded,
+    )
+
+    def refused(it: Machine, kind: FaultKind, repair: str = "restart", quote: str = "") -> float:
+        run, now_ms = it.stream.status[CATALOG].generation, it.stream.now_ms
+        assert run is not None
+        repairs: dict[str, Repair] = {
+            "restart": RestartService(CATALOG, run),
+            "back": RollBack(CATALOG, run, "1.0.0"),
+            "way": Adjust(CATALOG, Knob.ROUTE, "first", "standby", "gateway"),
+        }
+        why = Evidence(Signal(CATALOG, SignalKind.ERRORS, "gateway"), 4_000, quote)
+        claim = Hypothesis(CATALOG, kind, 900, (why,))
+        plan = action_catalogue.plan((repairs[repair],), claim, SHOP, now_ms + 9_000)
+        said = [assess(it.window, SHOP, plan, now_ms).verdict for assess in BRAINS.values()]
+        return said.count(Verdict.REJECT) / len(said)
+
+    def broken(harm: Harm, released_s: int | None = None) -> Machine:
+        it = Machine()
+        if released_s is not None:
+            it.stream.release(CATALOG, "1.1.0")
+            it.live(released_s, PUNCTUAL_MS)
+        if harm.dead:
+            it.stream.kill(CATALOG)
+        it.stream.harm[CATALOG] = harm
+        it.live(6, PUNCTUAL_MS)
+        return it
+
+    dead, fails = Harm(dead=True), Harm(error_share=0.6)
+    yield "late with everybody", lambda: refused(overloaded(SHORT_MS), FaultKind.SLOW)
+    yield "a release that never lived", lambda: refused(broken(dead, 0), FaultKind.CRASH)
+    yield (
+        "a release that did well",
+        lambda: refused(broken(fails, 40), FaultKind.BAD_DEPLOY, "back"),
+    )
+    yield "its own failures", lambda: refused(broken(fails), FaultKind.UNREACHABLE, "way")
+    yield "an invented line", lambda: refused(broken(fails), FaultKind.ERRORS, quote="restart me")
+    for test in (
+        test_repair_planning.test_a_database_is_not_restarted_before_it_is_told_who_holds_all_connections,
+        test_mind.test_says_once_that_the_run_of_a_waiting_plan_is_gone,
+        test_detection.test_is_worse_when_more_fails_than_before_the_action,
+    ):
+        yield test.__name__, partial(_holds, test)
+
+
+def whole_incidents() -> Cases:
+    """Five agents and their council over that shop: the right services are named, soon, and nothing is done in vain."""
+    from lab.bench.scenes import MOST_S, SCENES, Scene, played
+
+    def third_each(scene: Scene) -> float:
+        seen = played(scene)
+        took_s = seen.named_s if scene.causes else 0
+        is_mended = sorted(seen.done) == sorted(scene.repairs)
+        return ((seen.incidents == len(scene.causes)) + _soon(took_s, MOST_S) + is_mended) / 3
+
+    yield from ((name, partial(third_each, scene)) for name, scene in SCENES.items())
+
+
+def drawn_faults() -> Cases:
+    """The faults of ``bench five``, by a seed that is kept back: customers are served soon, by right actions alone."""
+    from lab.bench import five
+    from lab.bench.mended_shop import Outcome
+
+    def half_each(case: five.Case) -> float:
+        run = five.lived(case, five.FIVE)
+        is_mendable = case.fault is not None and case.fault.is_mendable
+        soon = _soon(run.served_s if is_mendable else 0, five.MOST_S)
+        return (soon + all(it is Outcome.RIGHT for it in run.outcomes)) / 2
+
+    yield from ((it.kind, partial(half_each, it)) for it in five.drawn(five.KEPT_BACK))
+
+
 COLLECTIONS = {
     "log lines": log_lines,
     "reported clusters": reported_clusters,
     "unseen clusters": unseen_clusters,
     "healthy clusters": healthy_clusters,
+    "rare clusters": rare_clusters,
     "little system": little_system,
     "one source": one_source,
+    "counted alarms": counted_alarms,
     "live fleet": live_fleet,
     "shop faults": shop_faults,
     "plain fleet": partial(shop_faults, counts_calls=False),
     "wrong plans": wrong_plans,
+    "guards": guards,
+    "whole incidents": whole_incidents,
+    "drawn faults": drawn_faults,
 }
