@@ -30,7 +30,7 @@ def without(part: Part | None) -> Generator[None]:
     finally:
         if finder is not None:
             sys.meta_path.remove(finder)
-        for name in [it for it in sys.modules if it not in known and it.startswith(OURS)]:
+        for name in [it for it in sys.modules if it not in known and f"{it}.".startswith(OURS)]:
             _forget(name)
 
 
