@@ -8,11 +8,11 @@ the more services were looked at (Bonferroni).
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from math import log
 
 from engine.diagnosis.evidence import Ground, Reason
-from engine.diagnosis.topology import Callees, dependencies
+from engine.diagnosis.topology import Callees
 from engine.telemetry.bins import BIN_S, Binned
 from engine.telemetry.history import History
 
@@ -24,23 +24,17 @@ _Counts = Mapping[int, int]
 def left_out(history: History, callees: Callees, from_s: float, to_s: float) -> list[Reason]:
     """Services that write less for each request in ``from_s..to_s`` than before.
 
-    Who gets no answer cannot go on: what is left out further up is the doing of the lowest.
+    ``callees`` is not looked at: a release took it.
     """
     asked, written = _by_service(history)
     looked = asked.keys() & written.keys()
     first, last = int(from_s // BIN_S), int(to_s // BIN_S)
-    found = {}
+    found = []
     for service in sorted(looked):
         weight = _nats(asked[service], written[service], first, last) - log(len(looked))
         if weight > 0:
-            found[service] = Reason(service, Ground.MISSING, weight, LINES)
-    return [reason for name, reason in found.items() if not _is_told(name, found, callees)]
-
-
-def _is_told(name: str, others: Collection[str], callees: Callees) -> bool:
-    """Whether something that it depends on, and that does not depend on it, is among the others."""
-    below = dependencies(callees, name) & frozenset(others) - {name}
-    return any(name not in dependencies(callees, other) for other in below)
+            found.append(Reason(service, Ground.MISSING, weight, LINES))
+    return found
 
 
 def _by_service(history: History) -> tuple[dict[str, Counter[int]], dict[str, Counter[int]]]:
