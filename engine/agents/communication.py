@@ -11,7 +11,7 @@ template that this agent's own window does not hold convinces nobody.
 """
 
 from engine.agents.dial_facts import dial_of, inside_of
-from engine.agents.judgement import Judgement
+from engine.agents.judgement import Judgement, refusal
 from engine.agents.own_questions import gets_no_answer
 from engine.agents.repair_fit import fits
 from engine.agents.whereabouts import store_in_trouble
@@ -50,7 +50,7 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
     """Whether hypothesis, evidence, actions, status and logs tell one story."""
     suspect = plan.hypothesis.service
     if not _is_coherent(plan, manifest):
-        return Judgement(Verdict.REJECT, 0, (_about(suspect, SignalKind.RELEASE, -5_000),))
+        return refusal(plan)
     if window.is_stale(now_ms):
         return Judgement(Verdict.ABSTAIN, 0)
     inside = inside_of(window, suspect, now_ms)
@@ -58,7 +58,7 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
     if not _change_happened(plan, window) or (
         plan.hypothesis.kind is FaultKind.USED_UP and not is_told
     ):
-        return Judgement(Verdict.REJECT, 0, (_about(suspect, SignalKind.RELEASE, -5_000),))
+        return refusal(plan)
     if _invented_template(plan, window, now_ms):
         return Judgement(Verdict.REJECT, 0, (_about(suspect, SignalKind.LOGS, -3_000),))
     return _by_logs(window, manifest, plan, now_ms)

@@ -9,7 +9,7 @@ be called in time.
 import msgspec
 
 from engine.agents.dial_facts import settings_changed_ms
-from engine.agents.judgement import Judgement
+from engine.agents.judgement import Judgement, claimed_signal
 from engine.agents.own_questions import gets_no_answer
 from engine.agents.whereabouts import did_well_since, shows_at
 from engine.cluster.fleet_manifest import Manifest
@@ -121,7 +121,7 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
         alive = Signal(plan.hypothesis.service, SignalKind.LIVENESS)
         return Judgement(Verdict.ACCEPT, 950, (Evidence(alive, 3_000),))
     if _comes_at_another_time(plan, window, now_ms):
-        changed = Signal(plan.hypothesis.service, SignalKind.RELEASE)
+        changed = Signal(plan.hypothesis.service, claimed_signal(plan))
         return Judgement(Verdict.REJECT, 100, (Evidence(changed, -3_000),))
     heals = expects_recovery(window, manifest, plan.hypothesis.service, now_ms)
     if heals is None:

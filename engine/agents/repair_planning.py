@@ -17,7 +17,7 @@ from engine.agents import detection
 from engine.agents.complaints import told_to_people
 from engine.agents.dial_facts import inside_of
 from engine.agents.facts import changed_ms
-from engine.agents.judgement import Judgement
+from engine.agents.judgement import Judgement, refusal
 from engine.agents.left_in_peace import why_not_now
 from engine.agents.too_slow import works_on
 from engine.agents.ways import asked_again, ill_ways, other_ways, runs_to_spare
@@ -136,11 +136,11 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
     ran, and a claim about life or death that the status contradicts.
     """
     if action_catalogue.objection_to(plan, manifest):
-        return Judgement(Verdict.REJECT, 0, (_against(plan.hypothesis.service),))
+        return refusal(plan)
     if window.is_stale(now_ms):
         return Judgement(Verdict.ABSTAIN, 0)
     if not is_seen_unwell(plan.hypothesis, window):
-        return Judgement(Verdict.REJECT, 50, (_against(plan.hypothesis.service),))
+        return refusal(plan, 50)
     told = told_to_people(window, plan, now_ms)
     if told is not None:
         return told
@@ -151,11 +151,11 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
         if not window.knows_status(action.service, now_ms):
             return Judgement(Verdict.ABSTAIN, 0)
         if not _is_current(action, status):
-            return Judgement(Verdict.REJECT, 0, (_against(action.service),))
+            return refusal(plan, service=action.service)
         if isinstance(action, RollBack) and action.to_release not in _earlier(status):
-            return Judgement(Verdict.REJECT, 0, (_against(action.service),))
+            return refusal(plan, service=action.service)
     if _contradicts_inside(plan, window, now_ms):
-        return Judgement(Verdict.REJECT, 50, (_against(plan.hypothesis.service),))
+        return refusal(plan, 50)
     if _contradicts_life(plan.hypothesis, window, now_ms) or _is_only_late(
         plan, window, manifest, now_ms
     ):
@@ -381,7 +381,3 @@ def _contradicts_life(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int
             return gone
         case _:
             return False
-
-
-def _against(service: ServiceName) -> Evidence:
-    return Evidence(Signal(service, SignalKind.RELEASE), -5_000)

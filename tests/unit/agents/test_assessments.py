@@ -170,8 +170,10 @@ def test_resolution_rejects_a_run_that_is_not_the_current_one() -> None:
     stale = action_catalogue.plan(
         (RestartService(PAYMENTS, old),), plan.hypothesis, SHOP, now_ms + 9_000
     )
+    judged = repair_planning.assess(window, SHOP, stale, now_ms)
 
-    assert repair_planning.assess(window, SHOP, stale, now_ms).verdict is Verdict.REJECT
+    assert judged.verdict is Verdict.REJECT
+    assert [it.signal.kind for it in judged.evidence] == [SignalKind.LIVENESS], "not its release"
 
 
 def test_resolution_rejects_a_release_that_never_ran() -> None:
@@ -179,8 +181,10 @@ def test_resolution_rejects_a_release_that_never_ran() -> None:
     back = RollBack(PAYMENTS, run_of(window, PAYMENTS), "0.0.1-evil")
     invented = action_catalogue.plan((back,), plan.hypothesis, SHOP, plan.not_after_ms)
 
-    assert repair_planning.assess(window, SHOP, invented, now_ms).verdict is Verdict.REJECT
-    assert communication.assess(window, SHOP, invented, now_ms).verdict is Verdict.REJECT
+    for brain in (repair_planning, communication):
+        judged = brain.assess(window, SHOP, invented, now_ms)
+        assert judged.verdict is Verdict.REJECT
+        assert [it.signal.kind for it in judged.evidence] == [SignalKind.RELEASE]
 
 
 def test_resolution_rejects_a_blast_radius_that_is_too_small() -> None:
