@@ -58,6 +58,8 @@ test: $(EVERYTHING) screen coverage
 		--junitxml=build/tests.xml || code=$$?; \
 	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-storms || code=$$?; exit $$code
 
+# The CDK's own validator takes seconds to start; tests/aws/test_assembly.py has had it read the same blueprints.
+test-fleet: export CDK_VALIDATION := false
 test-fleet: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== tests with real processes"
