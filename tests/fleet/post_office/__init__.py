@@ -19,6 +19,7 @@ from pathlib import Path
 from engine.process.parent_watch import dying_with
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
+from tests.until import Patience
 
 HERE = Path(__file__).parent
 MEMORY_KB = 1_500_000
@@ -283,12 +284,17 @@ class PostOffice:
 
     def verify(self) -> str:
         """What the offline verifier says of the run's ledger."""
-        proof = subprocess.run(
-            command("verify", str(self.run_folder / "engine/ledger.sqlite")),
-            env=environment(self.folder / "state"),
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        patience = Patience(60)
+        while True:
+            proof = subprocess.run(
+                command("verify", str(self.run_folder / "engine/ledger.sqlite")),
+                env=environment(self.folder / "state"),
+                capture_output=True,
+                text=True,
+                check=False,
+            )
+            # While the swarm runs, its newest entries are sealed some seconds later.
+            if "run this again" not in proof.stdout + proof.stderr or patience.is_over():
+                break
         assert proof.returncode == 0, proof.stdout + proof.stderr
         return proof.stdout
