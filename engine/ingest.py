@@ -25,7 +25,7 @@ from engine.telemetry.service_names import ServiceNames
 if TYPE_CHECKING:
     from engine.vocabulary import ServiceName, SignalKind
 
-__all__ = ["Ingest", "Limited", "Sinks"]
+__all__ = ["Ears", "Ingest", "Limited", "Sinks"]
 
 MAX_STRANGERS = 256
 """Names of strangers that are told of; the engine's log is no place for all of a cluster."""

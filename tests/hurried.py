@@ -1,7 +1,7 @@
 """Time that hurries while the event loop only waits: real sockets, and minutes of waiting in a second.
 
 Work takes as long as it does, so a slow or busy machine is no nearer to a deadline than without this.
-It is for tests all of whose parties live in the event loop, or are threads and processes that the loop
+It is for tests all of whose parties live in the event loop, or are threads, or processes that the loop
 has started: while one of those is at work, time does not hurry.
 """
 
@@ -32,6 +32,7 @@ class Hurry:
         self.ahead_ns = 0
         self.jobs = list[asyncio.Future[Any]]()
         self.children = list[asyncio.SubprocessTransport]()
+        self._threads_before = set(threading.enumerate())
 
     def monotonic_ns(self) -> int:
         return _monotonic_ns() + self.ahead_ns
@@ -63,7 +64,11 @@ class Hurry:
             return True
         self.jobs = [it for it in self.jobs if not it.done()]
         self.children = [it for it in self.children if it.get_returncode() is None]
-        return bool(self.jobs or self.children)
+        return bool(self.jobs or self.children) or any(map(self._is_at_work, threading.enumerate()))
+
+    def _is_at_work(self, thread: threading.Thread) -> bool:
+        """Whether the test has started it; those of the loop wait for further jobs, which are counted."""
+        return thread not in self._threads_before and not thread.name.startswith("asyncio_")
 
 
 @pytest.fixture

@@ -8,20 +8,26 @@ import os
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
+
+from engine.process.parent_watch import dying_with
 
 LAST = 19
 
 
-def come_last() -> None:
+def come_last(tie: Callable[[], None]) -> None:
+    tie()
     os.nice(LAST)
     with suppress(OSError):  # A kernel that does not group by sessions.
         Path("/proc/self/autogroup").write_text(str(LAST))
 
 
 if __name__ == "__main__":
-    command = subprocess.Popen(sys.argv[1:], start_new_session=True, preexec_fn=come_last)
+    first = partial(come_last, dying_with(os.getpid()))
+    command = subprocess.Popen(sys.argv[1:], start_new_session=True, preexec_fn=first)
     for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(ending, lambda number, _: os.killpg(command.pid, number))
     sys.exit(command.wait())

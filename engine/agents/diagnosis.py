@@ -148,7 +148,7 @@ def rank(
         (at for at in onsets if at is not None),
         default=began_ms(window, now_ms) or suffers_since_ms(window, now_ms) or now_ms - LATELY_MS,
     )
-    excused = left_waiting(known, case.graph, among)
+    excused = left_waiting(case.facts, case.graph, now_ms, among)
     found = find(
         window.history, since_ms / 1e3, now_ms / 1e3, None, told=True, known=known, excused=excused
     )

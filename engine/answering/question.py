@@ -27,6 +27,7 @@ MOST_UNKNOWN = 3
 _WORD = re.compile(r"(?<![\w.-])[\w.-]*\w")
 _SHORTENED = re.compile(r"(?<=\w)'(?:s|re|ve|ll|d|m|t)\b")
 _INCIDENT = re.compile(r"(?:#|\b(?:incident|vorfall)\s+#?)(\d{1,9})\b", re.IGNORECASE)
+_NOT = re.compile(r"\b(?:not|never|nobody|nicht|nie)\b|n['\u2019]t\b", re.IGNORECASE)
 SHORTEST = 3
 """Letters of a word that tells one incident from another, at least one more."""
 RECENT_MS = 15 * 60_000
@@ -228,7 +229,7 @@ class Question(msgspec.Struct, frozen=True):
     is_of_first: bool = False
     """Whether it means the oldest incident that fits, not the newest."""
     is_of_repair: bool = False
-    """Whether it speaks of a restart, a rollback or the like: "why was it restarted?"."""
+    """Whether it is about a restart, a rollback or the like that there was: "why was it restarted?"."""
 
     @property
     def is_of_a_time(self) -> bool:
@@ -329,7 +330,7 @@ def understand(
         not span.since_ms and _is_present(words),
         tuple(sorted(beneath(fleet, services) - set(services))),
         aim is Aim.WHY and Idea.EVER in ideas and "ever" not in words,
-        Idea.REPAIR in ideas and aim is Aim.WHY,
+        Idea.REPAIR in ideas and aim is Aim.WHY and not (_is_present(words) or _NOT.search(text)),
     )
 
 
@@ -454,16 +455,19 @@ def about(
         is_known = not row.is_vague and row.opened_ms >= recent_ms
         other = bool(named) and row.service not in named
         # "Did it help?" is about the last time that something was done.
-        of_deeds = question.aim in OF_DEEDS or question.is_of_repair
-        is_idle = of_deeds and not row.repair
-        to_another = of_deeds and bool(named) and set(named).isdisjoint(_WORD.findall(row.repair))
+        is_idle = question.aim in OF_DEEDS and not row.repair
+        # "Why was it restarted?" is about one in which it was, unless one is open.
+        repaired = set(_WORD.findall(row.repair))
+        was_not = question.is_of_repair and not (
+            repaired.intersection(named) if named else repaired
+        )
         is_idle = is_idle or (question.aim is Aim.NOTED and not row.noted)
         heard = sum(it in said for it in question.words)
         at_ms = question.at_ms
         away_ms = max(row.opened_ms - at_ms, at_ms - (row.closed_ms or now_ms), 0) if at_ms else 0
         is_doubtful = not (row.closed_ms or row.is_sure)
-        of_row = (is_idle, bool(row.closed_ms), other, not is_known, is_doubtful, -row.opened_ms)
-        return -lasted_ms, away_ms // 60_000, -heard, to_another, *of_row
+        of_row = (is_idle, bool(row.closed_ms), was_not, other, not is_known, is_doubtful)
+        return -lasted_ms, away_ms // 60_000, -heard, *of_row, -row.opened_ms
 
     if question.is_of_first:
         return sorted(fitting, key=lambda it: (it.service not in named, it.opened_ms))

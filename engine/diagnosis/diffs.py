@@ -19,16 +19,16 @@ MAX_DIFF = 60_000
 MAX_FILES = 200
 MAX_LINES = 5_000
 
-_WORD = re.compile(r"[A-Za-z]+(?=[A-Z][a-z])|[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+(?:\.\d+)?")
+_WORD = re.compile(r"[A-Z]+(?=[A-Z][a-z])|[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+(?:\.\d+)?")
 _NUMBER = re.compile(r"\d+(?:\.\d+)?\Z")
 _LOOKS = re.compile(
     r"(?i)(?:\.(?:css|scss|less|md|rst|txt|svg|png|html?|adoc)\Z|(?:\A|/)(?:docs?|tests?|__tests__|testdata|spec|i18n|locales?|theme)(?:/|\.|s?\Z)"
-    r"|_test\.|\.test\.|\.spec\.|(?:\A|/)test_|readme|changelog|licen[cs]e|codeowners|\.github/)"
+    r"|_test\.|\.test\.|\.spec\.|(?:\A|/)test_|(?:\A|/)(?:readme|changelog|licen[cs]e|codeowners)(?:[.-][\w.-]*)?\Z|\.github/)"
 )
 _DEPENDENCIES = re.compile(
     r"(?i)(?:\A|/)(?:go\.(?:mod|sum)|package(?:-lock)?\.json|yarn\.lock|pnpm-lock\.yaml|requirements[\w.-]*\.txt|poetry\.lock|pyproject\.toml|pom\.xml|build\.gradle|cargo\.(?:toml|lock)|gemfile(?:\.lock)?)\Z"
 )
-_LOGGING = re.compile(r"(?i)\b(?:log|logger|logging|print|printf|debug|info|warn|slog|zap)\b")
+_LOGGING = re.compile(r"(?i)\b(?:log|logger|logging|print|printf|debug|info|warn|slog|zap)[.(!]")
 
 
 class Risk(StrEnum):
@@ -147,7 +147,7 @@ def read_diff(diff: str, files: Iterable[str], summary: str) -> Reading:
 
 def _sides(diff: str) -> tuple[str, str]:
     """The removed and the added lines, each joined; those that only log are left out."""
-    lines = [it for it in diff.splitlines() if is_changed(it) and not _LOGGING.search(it)]
+    lines = [it for it in diff.splitlines() if is_changed(it) and not _LOGGING.search(_code(it))]
     removed, added = ("\n".join(_code(it[1:]) for it in lines if it[0] == sign) for sign in "-+")
     return removed, added
 

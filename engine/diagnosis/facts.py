@@ -26,6 +26,8 @@ GONE = (0.0, 2.0, 5.0)
 """By how many times in a row the status said so; the last for all more."""
 NOT_ANSWERING = 1.5
 MOST_NOT_ANSWERING = 4.5
+SURELY_STUCK = 6
+"""Questions without an answer: two on a fleet of one's own, where each counts for three; a halted process has as many."""
 UNWELL = 0.5
 MOST_UNWELL = 1.0
 ALERTED = 5.0
@@ -162,25 +164,27 @@ def fact_reasons(
 
 
 def left_waiting(
-    reasons: Sequence[Reason], graph: Graph, among: Collection[str] | None = None
+    facts: Mapping[str, Fact], graph: Graph, now_ms: int, among: Collection[str] | None = None
 ) -> frozenset[str]:
-    """Who needs a service that is surely gone or stuck, of those ``among`` whom the cause is.
+    """Who needs a service that has just gone or is surely stuck, of those ``among`` whom the cause is.
 
-    Whatever he shows then, time, failures or open files, he would show for that alone, and far more
-    loudly than a service can that does nothing.
+    Whatever he shows then, time, failures, open files or alerts, he would show for that alone, and
+    far more loudly than a service can that does nothing.
     """
-    out = [
-        it.service
-        for it in reasons
-        if it.ground is Ground.GONE and it.weight >= MOST_NOT_ANSWERING
-        if among is None or it.service in among
-    ]
     return frozenset(
         caller
-        for service in out
+        for service, fact in facts.items()
+        if _is_out(fact, now_ms) and (among is None or service in among)
         for caller in graph.reached_by.get(service, ())
         if _depends(caller, service, graph)
     )
+
+
+def _is_out(fact: Fact, now_ms: int) -> bool:
+    if fact.gone_ms is not None:
+        # Without one that has been gone for long the others have got along.
+        return fact.gone > 1 and now_ms - fact.gone_ms <= LATEST_ONSET_MS
+    return max(fact.silent, fact.refused) >= SURELY_STUCK
 
 
 def _is_down(complaint: Complaint) -> bool:

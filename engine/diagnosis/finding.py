@@ -23,6 +23,7 @@ PLAIN = 2.0
 """Odds of the best suspect that make trouble plain, whatever the paged signal itself did."""
 RULED_OUT = 0.05
 MOST_RULED_OUT = 8
+_HEARD_OF = (Ground.ALERT, Ground.LINES)
 
 
 class Finding(NamedTuple):
@@ -66,13 +67,13 @@ def find(
     the question is about the paged signal: unless that, or what it depends on, is off its habit,
     nothing is found. ``known`` are reasons from what no history holds: calls that are counted one
     by one (``engine.diagnosis.calls``) and facts about a live system (``engine.diagnosis.facts``).
-    Against those who are ``excused`` nothing else counts.
+    Against those who are ``excused`` only these count, and neither an alert nor their log.
     """
     lead_s = 0.0 if told else LEAD_STEPS * history.step_s
     stretch = Stretch(since_s - lead_s, now_s, page.at_s if page is not None else None)
     callees = topology(history)
     reasons = [it for it in gather(history, callees, stretch, page) if it.service not in excused]
-    reasons += known
+    reasons += [it for it in known if it.service not in excused or it.ground not in _HEARD_OF]
     ranking = ranked(history.services, reasons, callees, page, weights)
     suspects = tuple(s for s in ranking.suspects if s.score >= LEAST_WEIGHT)
     if not suspects or (page is not None and not _is_real(history, page, stretch, suspects[0])):

@@ -5,7 +5,7 @@ How they reach people is ``engine.teller``'s.
 """
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Literal
 
 import msgspec
@@ -46,7 +46,10 @@ __all__ = [
 
 LOOK_YOURSELF = "no agent sees it itself: look whether it is so, and give the service a health page"
 IN_VAIN = "it did not help to"
-FROZEN, THAW = "all automation is frozen", "mend it yourself, or let the swarm: main.py thaw"
+FROZEN, THAW = (
+    "all automation is frozen",
+    "mend it yourself: the swarm repairs nothing until main.py thaw",
+)
 _NOT_HELD = (IncidentStatus.CLAIMED, IncidentStatus.ACTED, IncidentStatus.AWAITING_APPROVAL)
 MAX_CALLED = 6
 """Services that are named as the next to look at."""
@@ -98,19 +101,24 @@ def handed_over(
     return alarms
 
 
-def while_frozen(council: Council) -> list[Alarm]:
-    """The incidents that the swarm would mend if it might: nobody does unless people are told."""
+def while_frozen(council: Council, well: Collection[str] = ()) -> list[Alarm]:
+    """The incidents that a freeze keeps the swarm from: nobody mends them unless people are told.
+
+    Nobody is woken for those whose users are ``well`` again.
+    """
     return [
         msgspec.structs.replace(
             _with_plan(incident, "handed-over", FROZEN, THAW), id=f"{incident.key} frozen"
         )
         for incident in council.open_incidents
-        if is_left_by_freeze(incident, council)
+        if incident.key not in well and _is_left_by_freeze(incident, council)
     ]
 
 
-def is_left_by_freeze(incident: Incident, council: Council) -> bool:
-    """Whether only a freeze keeps the swarm from it; what it has repaired it watches on."""
+def _is_left_by_freeze(incident: Incident, council: Council) -> bool:
+    """Whether the swarm has looked for its cause and can do no more; what it has repaired it watches on."""
+    if incident.last_diagnosis is None and len(incident.attempts) < 2:
+        return False
     is_ours = incident.status.is_automatic and incident.status not in _NOT_HELD
     return bool(council.frozen) and is_ours and council.worked_on(incident) is None
 

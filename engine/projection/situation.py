@@ -18,7 +18,7 @@ from engine.council.state import Incident, Proposal
 from engine.projection.accounts import agreed_signs as agreed_signs
 from engine.projection.accounts import ended as ended
 from engine.projection.accounts import told
-from engine.projection.alarms import handed_over, is_left_by_freeze, violated, while_frozen
+from engine.projection.alarms import FROZEN, handed_over, violated, while_frozen
 from engine.projection.commands import NOTHING, commands_in_words, proposal_to_show
 from engine.projection.holding import UNDER_WAY, held_back
 from engine.projection.incident import why_no_plan
@@ -59,7 +59,9 @@ def troubles(
     ``feelings`` know how many requests of users failed since each incident began.
     """
     alarms = [*handed_over(council, window, now_ms, resources), *violated(council)]
-    alarms += while_frozen(council)
+    waiting = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    accounts = {it.key: told(it, council, window, opened_ms, feelings) for it in waiting}
+    alarms += while_frozen(council, {key for key, it in accounts.items() if it.felt.well_since_ms})
     by_incident = {alarm.incident: alarm for alarm in alarms if alarm.incident}
     found = [
         _trouble(
@@ -68,11 +70,10 @@ def troubles(
             council,
             window,
             resources,
-            told(incident, council, window, opened_ms, feelings),
+            accounts[incident.key],
             why_no_plan(incident, window, now_ms),
         )
-        for incident in council.open_incidents
-        if incident.status is not IncidentStatus.CLAIMED
+        for incident in waiting
     ]
     own = (
         Trouble(
@@ -98,7 +99,7 @@ def _trouble(
     account: Account,
     no_plan: str = "",
 ) -> Trouble:
-    stage = Stage.PEOPLE if is_left_by_freeze(incident, council) else _stage(incident)
+    stage = Stage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
     joined = joined_subjects(incident, council)
     more = f" and {len(joined)} more" if joined else ""
     facts = [

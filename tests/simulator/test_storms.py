@@ -5,6 +5,9 @@ import pytest
 from lab.simulator.coverage import Coverage
 from lab.simulator.play import play, size_of
 
+# In `make test` they wait until nobody else wants a processor.
+pytestmark = pytest.mark.timeout(2_400)
+
 SEEDS = 1000
 """`main.py simulate --seeds 0..100000` plays more."""
 CHUNK = 100
@@ -12,7 +15,6 @@ CHUNK = 100
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
 def test_no_storm_breaks_agreement_or_stops_progress_and_every_chunk_visits_enough(
     first: int,

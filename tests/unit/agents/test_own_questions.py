@@ -24,11 +24,13 @@ from engine.cluster.fleet_manifest import (
     ServiceStatus,
 )
 from engine.council import Incident, IncidentStatus
+from engine.diagnosis.facts import Fact, left_waiting
 from engine.ingest import Ingest, Sinks
 from engine.life import Life, State
 from engine.telemetry.adapters.promise import Asked, PromiseKept
 from engine.telemetry.records import LogRecord, Span, SpanKind
 from engine.telemetry.samples import (
+    AlertSeen,
     HealthAnswer,
     HealthSeen,
     LinkSeen,
@@ -493,12 +495,31 @@ def waited_for_by_front(halted: ServiceName | None) -> Eyes:
     return eyes
 
 
-def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -> None:
-    def suspected(eyes: Eyes, *among: ServiceName) -> ServiceName:
-        return diagnosis.rank(eyes.window, SITE, eyes.now_ms, among or None).hypotheses[0].service
+def suspected(eyes: Eyes, *among: ServiceName) -> ServiceName:
+    return diagnosis.rank(eyes.window, SITE, eyes.now_ms, among or None).hypotheses[0].service
 
+
+def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -> None:
     assert suspected(waited_for_by_front(None)) == FRONT
-    assert suspected(waited_for_by_front(APP)) == APP
     assert suspected(waited_for_by_front(STORE)) == STORE
+    eyes = waited_for_by_front(APP)
+    eyes.window.add(AlertSeen(eyes.now_ms, FRONT, "5xx", firing=True))
+    assert suspected(eyes) == APP
     # What has an incident of its own excuses nobody: it may have been so for days.
-    assert suspected(waited_for_by_front(APP), FRONT, STORE) == FRONT
+    assert suspected(eyes, FRONT, STORE) == FRONT
+
+
+def test_one_missed_answer_of_a_service_excuses_none_of_its_callers() -> None:
+    eyes = waited_for_by_front(None)
+    eyes.health(APP, HealthAnswer.WELL, HealthAnswer.SILENT)
+    assert suspected(eyes) == FRONT
+
+    eyes.health(APP, HealthAnswer.SILENT)
+    assert suspected(eyes) == APP
+
+
+@pytest.mark.parametrize(("gone_s", "excused"), [(10, {FRONT}), (86_400, set())])
+def test_only_a_service_that_has_just_gone_excuses_its_callers(gone_s: int, excused: set) -> None:
+    facts = {APP: Fact(APP, gone=3, gone_ms=BEGAN_MS - 1_000 * gone_s)}
+
+    assert left_waiting(facts, diagnosis.graph_of(SITE), BEGAN_MS) == excused

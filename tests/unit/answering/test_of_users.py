@@ -131,6 +131,12 @@ def test_who_asks_why_a_service_was_restarted_means_the_incident_in_which_it_was
         replace(row(2, "payments", 60, 90), services=("gateway",), repair="restarted payments"),
         row(3, "gateway", 120, 150),
     ]
-    question = understand("why was gateway restarted?", FLEET, NOW)
 
-    assert about(question, rows, T0 + 200_000, {it.key for it in rows})[0].number == "1"
+    def meant(text: str) -> str:
+        found = about(understand(text, FLEET, NOW), rows, T0 + 200_000, {it.key for it in rows})
+        return found[0].number
+
+    assert meant("why was gateway restarted?") == "1"
+    assert meant("why wasn't gateway restarted?") == "3"
+    rows.append(row(4, "gateway", 180, 0))
+    assert meant("why was gateway restarted?") == "4"

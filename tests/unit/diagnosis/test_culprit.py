@@ -124,3 +124,22 @@ def test_a_removed_flag_is_a_change_and_the_name_of_a_file_is_none() -> None:
 
     assert [it.number for it in changed_lines(diff)] == [4, 5]
     assert Risk.BOUND in read_diff(diff, ["flags"], "").risks
+
+
+@pytest.mark.parametrize(
+    ("file", "before", "after"),
+    [
+        ("Client.java", "connectTimeoutMillis = 5000;", "connectTimeoutMillis = 50;"),
+        ("license-server/main.go", "timeout = 30", "timeout = 1"),
+        (
+            "run.sh",
+            "serve --workers 8 --log-level warning",
+            "serve --workers 1 --log-level warning",
+        ),
+        ("app.py", "timeout = 30  # see info.txt", "timeout = 1  # see info.txt"),
+    ],
+)
+def test_another_bound_is_seen_whatever_stands_beside_it(
+    file: str, before: str, after: str
+) -> None:
+    assert Risk.BOUND in read_diff(f"-{before}\n+{after}", [file], "").risks

@@ -8,6 +8,7 @@ from engine.account.model import Felt
 from engine.cluster.fleet_manifest import OUTSIDE
 from engine.cluster.policy import Automation, Rules
 from engine.projection import Projection
+from engine.projection.alarms import while_frozen
 from engine.projection.situation import ended, troubles
 from engine.resources.bindings import Supervisord
 from engine.telemetry.samples import LogSeen
@@ -104,17 +105,19 @@ def test_where_the_swarm_may_only_observe_people_are_told_what_to_do() -> None:
     assert "main.py trust payments ask" in facts(trouble)["You can"]
 
 
-def test_while_automation_is_frozen_people_are_called_at_once() -> None:
+def test_while_automation_is_frozen_people_are_called_once_there_is_a_suspect() -> None:
     court = Court()
+    court.say(OPERATOR, Frozen(CommandId("f")))
     court.open()
     assert only(court).stage is Stage.MENDING
 
-    court.say(OPERATOR, Frozen(CommandId("f")))
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
 
     (trouble,), (alarm,) = troubles(court.council, None, {})
     assert trouble.stage is Stage.PEOPLE
-    assert trouble.do == "Mend it yourself, or let the swarm: main.py thaw"
-    assert (alarm.why, alarm.attempts) == ("all automation is frozen", 0)
+    assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
+    assert (alarm.why, alarm.service, alarm.attempts) == ("all automation is frozen", PAYMENTS, 0)
+    assert while_frozen(court.council, well={CHECKOUT}) == []
 
 
 def test_a_claim_of_one_agent_is_no_news() -> None:
