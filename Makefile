@@ -27,9 +27,6 @@ endef
 CORE_TESTS := tests/unit/consensus tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
 # Whole clusters under 1,000 seeds of faults.
 STORMS := tests/simulator/test_storms.py
-marked = $(sort $(shell grep -rl --include='test_*.py' 'mark\.$(1)' tests))
-# They take longest, so they begin.
-WORLDS = $(call marked,world)
 CHECKS := check-format check-lint check-mypy check-basedpyright check-imports check-words
 
 .DEFAULT_GOAL := run
@@ -48,9 +45,9 @@ connect: $(VENV)/.base
 window: $(VENV)/.window
 	@exec $(BIN)/python main.py up --drill demo --window --plain
 
-# Tests marked `fleet` start real processes and mostly wait for them: three files at a time, of which two may have
-# a swarm. Meanwhile clusters are simulated in the time that is left, which only computes. All parts run, whatever one
-# of them says: a second run for the next failure costs twenty minutes.
+# Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one fleet that has
+# a swarm beside it (with two, deadlines pass on a slow machine). Meanwhile clusters are simulated in the time that is
+# left. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
 test: $(EVERYTHING) screen coverage
 	@mkdir -p build
 	@echo "== tests without processes"
@@ -63,8 +60,8 @@ test-fleet: export CDK_VALIDATION := false
 test-fleet: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== tests with real processes"
-	@$(BIN)/python -m pytest -m "fleet and not orchestrator and not night" -n 3 --dist loadgroup --no-loadscope-reorder \
-		--junitxml=build/tests-fleet.xml $(WORLDS) $(filter-out $(WORLDS),$(call marked,fleet))
+	@$(BIN)/python -m pytest -m "fleet and not orchestrator and not night" -n 2 --dist loadgroup --junitxml=build/tests-fleet.xml \
+		$(shell grep -rl --include='test_*.py' 'mark\.fleet' tests)
 
 # What takes long with a real systemd, Docker and Compose, each in namespaces of its own: needs root and them installed.
 test-orchestrators: $(EVERYTHING)

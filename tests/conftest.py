@@ -25,8 +25,8 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests of a file share the processes that they start; more than two worlds are too much for two cores."""
+    """Tests of a file share the processes that they start; two worlds at once are too much for two cores."""
     for item in items:
         if item.get_closest_marker("fleet"):
-            world = item.get_closest_marker("world")
-            item.add_marker(pytest.mark.xdist_group(world.args[0] if world else item.path.stem))
+            group = "worlds" if item.get_closest_marker("world") else item.path.stem
+            item.add_marker(pytest.mark.xdist_group(group))

@@ -14,7 +14,7 @@ from engine.run_folder.snapshot import files_below
 from tests.fleet.commands import by_hand
 from tests.fleet.stored import FORMATS, GoingOn, run, unpacked
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop")]
+pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 
 def is_open(cluster: GoingOn) -> bool:

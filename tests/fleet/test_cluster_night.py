@@ -14,7 +14,7 @@ WITHIN_S = 90
 """Beside other work; on a quiet machine it is about a minute at most."""
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.world("own"),
+    pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.night,
     pytest.mark.timeout(600),

@@ -14,7 +14,7 @@ from tests.fleet.post_office.under_compose import ComposedOffice
 MISSING = docker_is_missing("node") or ("" if compose_tool() else "not installed: Docker Compose 2")
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.world("own"),
+    pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.night,
     pytest.mark.skipif(bool(MISSING), reason=MISSING),

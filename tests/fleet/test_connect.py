@@ -21,7 +21,7 @@ from engine.vocabulary import Approved, CommandId
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.connected_fleet import PASSWORD, ConnectedFleet
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("own"), pytest.mark.slow]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from tests.fleet.post_office.faults import FAULTS, JOB, suffer
 
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.world("own"),
+    pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.timeout(400),
     pytest.mark.skipif(shutil.which("node") is None, reason="one service needs Node.js"),

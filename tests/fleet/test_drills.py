@@ -27,7 +27,7 @@ from engine.vocabulary import Entry
 from tests.fleet.commands import ROOT, command, environment
 from tests.processes import descendants, naming, read
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop"), pytest.mark.timeout(520)]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(520)]
 
 EXPERIMENTS = ("kill-payments", "bad-deploy", "quiet")
 SECRETS = (b"kill-payments", b"bad-deploy")

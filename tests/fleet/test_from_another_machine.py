@@ -17,12 +17,7 @@ from tests.fleet.commands import command, environment
 from tests.fleet.own_fleet import OwnFleet, free_ports
 from tests.until import until
 
-pytestmark = [
-    pytest.mark.fleet,
-    pytest.mark.world("own"),
-    pytest.mark.slow,
-    pytest.mark.timeout(300),
-]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow, pytest.mark.timeout(300)]
 
 ASK = '\n[automation]\nlow = "ask"\nmedium = "ask"\nhigh = "ask"\n'
 

@@ -109,7 +109,7 @@ def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
 
 
 @pytest.mark.fleet
-@pytest.mark.world("shop")
+@pytest.mark.world
 @pytest.mark.timeout(900)
 def test_one_line_tells_the_story_from_an_empty_folder(
     wheel: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

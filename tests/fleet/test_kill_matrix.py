@@ -11,7 +11,7 @@ import pytest
 from chaos.drill.kill_matrix import cell_line, cells_for, play_all
 from chaos.drill.kill_moments import Moment
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop"), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(1200)]
 
 
 async def test_whoever_is_killed_at_whatever_moment_nothing_stays_broken(

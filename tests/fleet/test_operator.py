@@ -32,7 +32,7 @@ from tests.fleet.commands import ROOT, command, environment
 from tests.fleet.shop import MANIFEST, RunningShop
 from tests.until import until
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(300)]
 
 ASK = Rules(automation=Automation(low=Policy.ASK, medium=Policy.ASK, high=Policy.ASK))
 EARLY_SEED = next(s for s in range(100) if draw("kill-payments", s).onset_ms < 3_200)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.fleet.own_fleet import OwnFleet
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("own"), pytest.mark.slow]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
 
 HABIT_S = 25
 """Customers come for so long before anything breaks: less teaches no habit."""

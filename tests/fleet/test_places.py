@@ -15,12 +15,7 @@ from engine.process.parent_watch import dying_with
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, OwnFleet, free_ports
 
-pytestmark = [
-    pytest.mark.fleet,
-    pytest.mark.world("own"),
-    pytest.mark.slow,
-    pytest.mark.timeout(300),
-]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow, pytest.mark.timeout(300)]
 
 SERVES = """
 import http.server, sys

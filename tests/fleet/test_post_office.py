@@ -15,7 +15,7 @@ from tests.fleet.post_office.faults import FAULTS, QUIET_S, suffer_at_night
 
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.world("own"),
+    pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.night,
     pytest.mark.skipif(shutil.which("node") is None, reason="one service needs Node.js"),

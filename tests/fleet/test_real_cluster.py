@@ -31,7 +31,7 @@ OWN = os.environ.get("IMAGES", "registry.k8s.io/pause:3.9 registry.k8s.io/pause:
 FAILS = "echo 'ERROR no column tariff'; sleep 1; exit 3"
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.world("own"),
+    pytest.mark.world,
     pytest.mark.slow,
     pytest.mark.timeout(600),
     pytest.mark.skipif(

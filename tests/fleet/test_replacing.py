@@ -8,7 +8,7 @@ import pytest
 
 from tests.fleet.commands import ROOT, command, environment
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop")]
+pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 
 @pytest.mark.timeout(520)

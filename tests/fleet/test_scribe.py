@@ -15,7 +15,7 @@ from tests.fleet.commands import command, environment
 from tests.model_server import open_model_server
 from tests.until import until
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("own"), pytest.mark.slow]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
 
 KEY = "sk-of-the-scribe-alone"
 SETTINGS = """

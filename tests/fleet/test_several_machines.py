@@ -16,7 +16,7 @@ from tests.fleet.commands import ROOT, command
 from tests.fleet.machines import DOOR, Machines
 from tests.until import until
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop"), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(300)]
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ from engine.cluster.catalogues import NEWEST
 from tests.fleet.commands import by_hand
 from tests.fleet.stored import FORMATS, GoingOn, asked, copy_of_the_program, run, unpacked
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world("shop")]
+pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 
 def _name(archive: Path) -> str:
