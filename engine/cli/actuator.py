@@ -34,10 +34,7 @@ def run(args: argparse.Namespace) -> int:
     """Be the actuator until standard input ends."""
     paths = paths_of(args)
     if bool(args.bus) != (args.door is not None):
-        raise CommandError(
-            "--bus and --door belong together: name both, or none (--door is --freeze-at)",
-            exit_code=2,
-        )
+        raise CommandError("--bus and --door belong together: name both, or none", exit_code=2)
     registration = runs.register(paths, os.getpid()) if args.register else None
     try:
         return run_part(run_actuator(paths, Abroad(args.bus, args.door) if args.bus else None))
