@@ -457,10 +457,7 @@ def about(
         # "Did it help?" is about the last time that something was done.
         is_idle = question.aim in OF_DEEDS and not row.repair
         # "Why was it restarted?" is about one in which it was, unless one is open.
-        repaired = set(_WORD.findall(row.repair))
-        was_not = question.is_of_repair and not (
-            repaired.intersection(named) if named else repaired
-        )
+        was_not = question.is_of_repair and not _has_repaired(row, named)
         is_idle = is_idle or (question.aim is Aim.NOTED and not row.noted)
         heard = sum(it in said for it in question.words)
         at_ms = question.at_ms
@@ -472,6 +469,12 @@ def about(
     if question.is_of_first:
         return sorted(fitting, key=lambda it: (it.service not in named, it.opened_ms))
     return sorted(fitting, key=order)
+
+
+def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
+    """Whether something was done to one of ``services``; to any, where none is named."""
+    said = _WORD.findall(row.repair)
+    return any(it in services for it in said) if services else bool(said)
 
 
 def words_of(row: PastIncident) -> set[str]:
