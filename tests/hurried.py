@@ -19,6 +19,8 @@ FASTER = 50
 """A millisecond for which the kernel holds a packet back is still far below any deadline."""
 POLL_S = 0.001
 """The selector cannot wait for less."""
+LISTENS = "listens"
+"""The name for a thread that only waits for connections."""
 
 _monotonic_ns, _time_ns = time.monotonic_ns, time.time_ns
 _select = selectors.DefaultSelector.select
@@ -67,8 +69,12 @@ class Hurry:
         return bool(self.jobs or self.children) or any(map(self._is_at_work, threading.enumerate()))
 
     def _is_at_work(self, thread: threading.Thread) -> bool:
-        """Whether the test has started it; those of the loop wait for further jobs, which are counted."""
-        return thread not in self._threads_before and not thread.name.startswith("asyncio_")
+        """Whether the test has started it to work.
+
+        Those of the loop wait for further jobs, which are counted; one that listens hands each caller to a thread.
+        """
+        is_waiting = thread.name.startswith("asyncio_") or thread.name == LISTENS
+        return thread not in self._threads_before and not is_waiting
 
 
 @pytest.fixture

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import cast
 
 from engine.stream.certificates import make_certificate
+from tests.hurried import LISTENS
 
 
 class MailServer(socketserver.ThreadingTCPServer):
@@ -124,7 +125,7 @@ def mail_server(
 ) -> Generator[MailServer]:
     """A server that is open, and ends with the block."""
     server = MailServer(folder, on_change, port)
-    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,), name=LISTENS)
     thread.start()
     try:
         yield server
