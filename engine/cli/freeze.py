@@ -6,7 +6,7 @@ bus. Then it goes to the log too, as far as that can be reached, so that agents 
 
 import argparse
 import asyncio
-from contextlib import suppress
+import sys
 from pathlib import Path
 
 from engine.actuator.answer import Answer, read_answer
@@ -24,7 +24,7 @@ from engine.stream.afar import Afar
 from engine.stream.commands import Operator
 from engine.stream.link import NotFound
 
-LOG_WITHIN_S = 2.0
+LOG_WITHIN_S = 5.0
 """The actuator has obeyed already: a log that cannot be reached shall not keep anybody waiting."""
 
 __all__ = ["add_arguments", "run"]
@@ -100,21 +100,28 @@ async def _say(
     # Said at once: whoever freezes must not wait for a log that may be out of reach.
     print(f"{answer.words} ({paths.root})", flush=True)
     if not answer.refused:
-        with suppress(TimeoutError, OSError, Malformed):
-            async with asyncio.timeout(LOG_WITHIN_S):
-                await _record(paths, operator, command.payload)
+        try:
+            await _record(paths, operator, command.payload)
+        except (TimeoutError, OSError, Malformed):
+            print(
+                "The bus does not answer: this machine's actuator obeys, but agents, screens and other places "
+                f"may not know. Give `{'freeze' if freeze else 'thaw'}` again when the bus is back.",
+                file=sys.stderr,
+            )
     return answer
 
 
 async def _record(paths: RunPaths, operator: Operator, signed: bytes) -> None:
     """Publish the word where hands elsewhere and the agents take it; whoever has it passes it on."""
-    from engine.bus.nats import NatsBus  # There is one only where the run is.
+    # There is one only where the run is. On a busy machine the import takes seconds, which are not the bus's.
+    from engine.bus.nats import NatsBus
 
-    bus = await NatsBus.connect(paths.bus_credential(operator.name))
-    try:
-        # Hands at other places hear it at once, too, and need no quorum for it either.
-        await bus.publish(f"freeze.{operator.name}", signed)
-        await bus.publish(f"submit.{operator.name}", signed)
-        await bus.flush()
-    finally:
-        await bus.close()
+    async with asyncio.timeout(LOG_WITHIN_S):
+        bus = await NatsBus.connect(paths.bus_credential(operator.name))
+        try:
+            # Hands at other places hear it at once, too, and need no quorum for it either.
+            await bus.publish(f"freeze.{operator.name}", signed)
+            await bus.publish(f"submit.{operator.name}", signed)
+            await bus.flush()
+        finally:
+            await bus.close()

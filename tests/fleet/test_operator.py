@@ -60,7 +60,8 @@ class Run:
             command(word, "--run-dir", str(self.paths.root)), cwd=ROOT, check=False,
             env=environment(self.state), capture_output=True, text=True, timeout=60,
         )  # fmt: skip
-        return done.returncode, done.stdout.split(" ")[0]
+        warning = " but unheard" if "may not know" in done.stderr else ""
+        return done.returncode, done.stdout.split(" ")[0] + warning
 
     def nats(self) -> int:
         return read_states(self.paths.processes)["nats"].pid
@@ -184,7 +185,7 @@ async def test_a_freeze_without_the_bus_stops_what_the_council_decides_until_tha
             frozen = run.freeze("freeze")
         finally:
             os.kill(nats, signal.SIGCONT)
-        assert frozen == (0, "frozen")
+        assert frozen == (0, "frozen but unheard")
 
         # The council has not heard of it: it decides, and the actuator still does not act.
         assert (await seen.approve(seen.row)).accepted
