@@ -27,11 +27,16 @@ endef
 CORE_TESTS := tests/unit/consensus tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
 # Whole clusters under 1,000 seeds of faults.
 STORMS := tests/simulator/test_storms.py
+# What only computes, and knows no deadline: the storms, agents in virtual time, laws, blueprints.
+PURE_FOLDERS := simulator laws unit/agents unit/council unit/detection unit/diagnosis unit/evaluation unit/kubernetes unit/senses
+HAVE_DEADLINES := laws/test_message_limits unit/agents/test_own_questions unit/agents/test_process unit/evaluation/test_command
+COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \
+	$(patsubst %,tests/aws/test_%.py,assembly templates permissions optional_stacks) tests/unit/bench/test_five.py tests/unit/bench/test_council.py
 CHECKS := check-format check-lint check-mypy check-basedpyright check-imports check-words
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: run connect window screenshots test test-fleet test-orchestrators test-kubernetes test-images test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: run connect window screenshots test test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base
@@ -46,14 +51,14 @@ window: $(VENV)/.window
 	@exec $(BIN)/python main.py up --drill demo --window --plain
 
 # Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one fleet that has
-# a swarm beside it (with two, deadlines pass on a slow machine). Meanwhile clusters are simulated in the time that is
-# left. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
+# a swarm beside it (with two, deadlines pass on a slow machine). What only computes gets the time that they
+# leave. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
 test: $(EVERYTHING) screen coverage
 	@mkdir -p build
 	@echo "== tests without processes"
-	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(patsubst %,--ignore=%,$(CORE_TESTS) $(STORMS)) \
+	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING)) \
 		--junitxml=build/tests.xml || code=$$?; \
-	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-storms || code=$$?; exit $$code
+	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-computing || code=$$?; exit $$code
 
 # The CDK's own validator takes seconds to start; tests/aws/test_assembly.py has had it read the same blueprints.
 test-fleet: export CDK_VALIDATION := false
@@ -76,10 +81,15 @@ test-kubernetes: $(EVERYTHING)
 test-images: $(EVERYTHING)
 	@TEST_IMAGE_BASE=$(or $(BASE),registry) $(BIN)/python -m pytest tests/images
 
-test-storms: $(EVERYTHING)
+# Each may wait long for a processor.
+test-computing: $(EVERYTHING)
 	@mkdir -p build
-	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(STORMS) -n 2 --junitxml=build/tests-storms.xml >build/tests-storms.log 2>&1; \
-		code=$$?; echo; echo "== clusters under storms"; cat build/tests-storms.log; exit $$code
+	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(COMPUTING) -n 2 --dist worksteal --timeout=2400 \
+		--junitxml=build/tests-computing.xml >build/tests-computing.log 2>&1; \
+		code=$$?; echo; echo "== tests that only compute"; cat build/tests-computing.log; exit $$code
+
+test-storms: $(EVERYTHING)
+	@$(BIN)/python -m pytest $(STORMS) -n 2
 
 # Part of `test`, in which these tests run only once: fails below 100 %, and nothing can be excluded from that.
 coverage: $(EVERYTHING)

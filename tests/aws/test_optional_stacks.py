@@ -28,7 +28,6 @@ from infra.stacks.security import build_security
 from tests.aws.conftest import BUILD, OWNERS
 from tests.aws.test_templates import one, resources, statements, template
 
-pytestmark = pytest.mark.timeout(300)
 DEV = OWNERS["dev"]
 
 

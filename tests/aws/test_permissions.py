@@ -10,13 +10,11 @@ from pathlib import Path
 from typing import Any
 
 import botocore.session
-import pytest
 from botocore import xform_name
 
 from infra.stacks.calls import CALLS, Calls
 from tests.deploy.client_calls import actions_of_role, needed_actions
 
-pytestmark = pytest.mark.timeout(300)
 REPOSITORY = Path(__file__).resolve().parents[2]
 SERVICES = (
     *("autoscaling", "cloudwatch", "dynamodb", "ecs", "events", "kinesis", "lambda", "logs"),

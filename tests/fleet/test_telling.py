@@ -19,7 +19,8 @@ from tests.fleet.commands import command, environment
 from tests.receivers.office import Office, open_office
 from tests.until import until
 
-pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
+# No `world`: its one service is a file, and its swarm mostly waits.
+pytestmark = [pytest.mark.fleet, pytest.mark.slow]
 
 HABIT_S = 15
 """So long all is well before anything breaks."""

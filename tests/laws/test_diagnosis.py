@@ -154,7 +154,7 @@ def test_every_process_comes_to_the_same_diagnosis_to_the_last_digit() -> None:
     said = {
         subprocess.run(
             [sys.executable, "-c", code], cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": seed},
-            capture_output=True, text=True, check=True, timeout=50,
+            capture_output=True, text=True, check=True,
         ).stdout
         for seed in ("1", "2", "3")
     }  # fmt: skip

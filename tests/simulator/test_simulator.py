@@ -44,7 +44,7 @@ def test_the_same_seed_gives_the_same_trace_under_any_hash_seed(hash_seed: str) 
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
     said = subprocess.run(
         [sys.executable, "-c", code], cwd=ROOT, env=environment, capture_output=True, text=True,
-        check=True, timeout=50,
+        check=True,
     )  # fmt: skip
 
     assert said.stdout.split() == [play(seed, N).digest for seed in (SEED, 21)]

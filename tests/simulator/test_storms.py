@@ -5,9 +5,6 @@ import pytest
 from lab.simulator.coverage import Coverage
 from lab.simulator.play import play, size_of
 
-# In `make test` they wait until nobody else wants a processor.
-pytestmark = pytest.mark.timeout(2_400)
-
 SEEDS = 1000
 """`main.py simulate --seeds 0..100000` plays more."""
 CHUNK = 100
