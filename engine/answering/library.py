@@ -12,7 +12,7 @@ from engine.answering.ideas import plain_word
 from engine.answering.ids import Opened, at_ms, runbook_id
 from engine.answering.kept_answers import kept
 from engine.answering.plain_answer import Known
-from engine.answering.question import Aim, Question, about, alike, understand, words_of
+from engine.answering.question import Question, about, alike, precedents, understand, words_of
 from engine.answering.quoting import fitting, sought_for
 from engine.answering.releases import releases_in
 from engine.answering.standing_out import SPAN_MS, as_seen, standing_out
@@ -154,10 +154,7 @@ class Library:
             library.close()
         said = f"{question.text} {said_of(sought.kind)}"
         keys = [it.entry.key for it in by_words]
-        before = alike(row, rows, keys)
-        if row is not None and question.aim is not Aim.BEFORE:
-            # What helped against another fault of the same service misleads.
-            before = tuple(it for it in before if (it.kind, it.told) == (row.kind, row.told))
+        before = precedents(question, row, alike(row, rows, keys))
         return before, tuple(fitting(runbooks, sought.service, said))
 
     def _last(self) -> list[ScreenState]:

@@ -504,6 +504,15 @@ def alike(
     return tuple({it.key: it for it in found}.values())
 
 
+def precedents(
+    question: Question, row: PastIncident | None, before: Sequence[PastIncident]
+) -> tuple[PastIncident, ...]:
+    """Those of ``before`` that an answer names: what helped against another fault misleads, unless it is asked for."""
+    if row is None or question.aim is Aim.BEFORE:
+        return tuple(before)
+    return tuple(it for it in before if (it.kind, it.told) == (row.kind, row.told))
+
+
 def _fits(question: Question, row: PastIncident, felt: Collection[str] | None = None) -> bool:
     if question.incident:
         return row.number == question.incident

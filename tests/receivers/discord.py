@@ -27,6 +27,7 @@ class Discord:
         self.beats_every_ms = 41_250
         self.connections_left = 1_000
         self.takes_connections = True
+        self.not_taken = 0
         self.may_look = True
         self._nonces: dict[str, str] = {}
         self._numbers = itertools.count(1)
@@ -127,6 +128,7 @@ class Discord:
                     await socket.close(code=4004, message=b"Authentication failed.")
                     break
                 if not self.takes_connections:
+                    self.not_taken += 1
                     await socket.send_json({"op": 9, "d": False})
                     continue
                 await socket.send_json({"op": 0, "s": 1, "t": "READY", "d": {"v": 10}})

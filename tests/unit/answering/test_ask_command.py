@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 import main
 from engine.answering.asking import answers
-from engine.answering.question import Aim, Question, about, understand
+from engine.answering.question import Aim, Question, about, precedents, understand
 from engine.answering.releases import releases_in
 from engine.answering.standing_out import standing_out
 from engine.projection.report import Run
@@ -288,6 +288,16 @@ def test_what_was_found_out_comes_before_what_went_away_by_itself() -> None:
 
     assert about(Question(), [vanished, found, old]) == [found, vanished, old]
     assert about(Question(), [vanished, old]) == [vanished, old]
+
+
+def test_another_fault_of_the_same_service_is_no_precedent_unless_the_past_is_asked_for() -> None:
+    def row(number: int, kind: str) -> PastIncident:
+        return replace(PastIncident(f"shop/x#{number}", "x", "recovered", number, 9), kind=kind)
+
+    now, slow, crashed = row(3, "crash"), row(2, "slow"), row(1, "crash")
+
+    assert precedents(Question(aim=Aim.HELPED), now, [slow, crashed]) == (crashed,)
+    assert precedents(Question(aim=Aim.BEFORE), now, [slow, crashed]) == (slow, crashed)
 
 
 def test_whoever_asks_for_the_longest_is_told_that_one() -> None:

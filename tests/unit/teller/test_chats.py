@@ -312,6 +312,7 @@ async def test_who_sees_the_discord_channel_may_acknowledge_and_note(tmp_path: P
 
 
 @pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("hurried")
 async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, DISCORD) as it:
         it.office.discord.takes_connections = False
@@ -319,9 +320,11 @@ async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_p
             ear = vars(it.teller)["_ears"]["Discord"]
             await until(lambda: ear.why, 5)
             assert ear.why == "it does not take the connection"
+            await asyncio.sleep(60)
+            assert 3 <= it.office.discord.not_taken <= 7, "each pause is twice the one before"
 
             it.office.discord.takes_connections = True
-            await until(lambda: not ear.why, 5)
+            await until(lambda: not ear.why, 100)
 
 
 async def test_why_nobody_is_heard_stands_on_every_screen(tmp_path: Path) -> None:
