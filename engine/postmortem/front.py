@@ -69,20 +69,22 @@ def _broken(account: Account) -> str:
     return sentence(seen)
 
 
+def _so_many(permille: int, of: str) -> str:
+    """``4 in 10 of those``; a share that is no figure stands alone."""
+    said = sentence(share(permille))
+    return said if said.endswith("everybody") else f"{said} of {of}"
+
+
 def _for_whom(account: Account) -> str:
     felt = account.felt
     if OUTSIDE in (felt.subject, account.subject) and not felt.is_kept:
         if felt.permille >= LEAST_PERMILLE:
-            return f"{sentence(share(felt.permille))} of all users."
+            return f"{_so_many(felt.permille, 'all users')}."
         return "Users: the swarm, which asks as one of them, was not served."
     if felt.is_kept:
         return f"Nobody outside: {promised(felt.subject)} went on working for users."
     if felt.subject:
-        how_many = (
-            f"{sentence(share(felt.permille))} of those"
-            if felt.permille >= LEAST_PERMILLE
-            else "Those"
-        )
+        how_many = _so_many(felt.permille, "those") if felt.permille >= LEAST_PERMILLE else "Those"
         return f"{how_many} who used {felt.subject}."
     return f"Whoever needed {account.subject}; nobody measured what users felt."
 

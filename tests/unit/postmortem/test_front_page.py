@@ -60,7 +60,11 @@ def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("permille", "whom"),
-    [(0, "the swarm, which asks as one of them, was not served"), (400, "4 in 10 of all users")],
+    [
+        (0, "the swarm, which asks as one of them, was not served"),
+        (400, "4 in 10 of all users"),
+        (990, "Nearly everybody."),
+    ],
 )
 def test_where_the_promised_page_failed_it_was_users_who_felt_it(
     tmp_path: Path, permille: int, whom: str
