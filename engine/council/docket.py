@@ -15,7 +15,7 @@ from engine.cluster.genesis import Genesis
 from engine.cluster.law import founding_law
 from engine.cluster.policy import Rules
 from engine.codec import digest_of, encode
-from engine.council.earned_trust import has_earned_trust
+from engine.council.first_repair_asks import has_earned_trust
 from engine.council.state import (
     Attempt,
     Case,
