@@ -39,7 +39,10 @@ def deadlines(incident: Incident, patience: Patience, entered_ms: int) -> list[t
         case IncidentStatus.DECIDED:
             # One liar can keep the last signature of a certificate back until it suits him:
             # before another attempt may begin, this one must be over for the actuator too.
-            return [(Step.CERTIFY, max(patience.certify_ms, to_end_ms(incident, entered_ms)))]
+            left_ms = to_end_ms(incident, entered_ms)
+            # Nobody signs a plan that has lapsed before it was decided, as during a long freeze.
+            has_lapsed = left_ms == PAST_THE_END_MS
+            return [(Step.CERTIFY, left_ms if has_lapsed else max(patience.certify_ms, left_ms))]
         case IncidentStatus.CERTIFIED:
             # The actuator refuses after not_after; only then may the council go on without it.
             return [(Step.ACT, to_end_ms(incident, entered_ms))]

@@ -156,6 +156,13 @@ def test_gives_a_decision_up_only_when_its_certificate_is_over_for_everybody() -
     assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Elapsed(CHECKOUT, 1, Step.CERTIFY)]
 
 
+def test_waits_for_no_signatures_to_a_plan_that_had_lapsed_when_it_was_decided() -> None:
+    mind, late_ms = mind_of(decided()), NOT_AFTER_MS + 60_000
+
+    assert mind.step(at(late_ms)) == []
+    assert mind.step(at(late_ms + 1_000)) == [Elapsed(CHECKOUT, 1, Step.CERTIFY)]
+
+
 # --- judging --------------------------------------------------------------------------------------
 
 
