@@ -13,7 +13,7 @@ from engine.account.phrases import sign
 from engine.cluster.constitution import amendments_of
 from engine.council import Council
 from engine.council.memory import incident_in
-from engine.council.state import Incident
+from engine.council.state import Incident, IncidentStatus
 from engine.stream.state import TimelineEntry
 from engine.telemetry.known_causes import cause_in
 from engine.vocabulary import (
@@ -55,6 +55,8 @@ class Seen(msgspec.Struct, frozen=True):
     was_handed_over: bool = False
     noticed_ms: int = 0
     """When agents said so first; 0 where that is ``since_ms``. What was altered until then is no answer to it."""
+    frozen_ms: int = 0
+    thawed_by: str = ""
 
 
 NOTHING_MORE = Seen()
@@ -111,7 +113,16 @@ def account_of(
         ended_as=str(ended.how) if ended is not None else "",
         was_handed_over=seen.was_handed_over,
         has_calls=council is None or bool(amendments_of(council.genesis).speakers),
+        is_frozen=council is not None and bool(council.frozen) and awaits_repair(incident),
+        frozen_ms=seen.frozen_ms,
+        thawed_by=seen.thawed_by,
     )
+
+
+def awaits_repair(incident: Incident) -> bool:
+    """Whether it is the swarm's to mend and not yet repaired: only then is a freeze in its way."""
+    status = incident.status
+    return status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
 
 
 def said_in(timeline: Iterable[TimelineEntry]) -> tuple[Said, ...]:
@@ -131,6 +142,17 @@ def taken_over_in(timeline: Iterable[TimelineEntry]) -> str:
 def approved_in(timeline: Iterable[TimelineEntry]) -> str:
     """Who approved a plan last; empty for nobody."""
     return next((it.who for it in reversed(tuple(timeline)) if it.kind == "approved"), "")
+
+
+def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
+    """Who let automation go on before the swarm last acted; empty for nobody."""
+    found = newest = ""
+    for it in timeline:
+        if it.kind == "thawed":
+            newest = it.who
+        elif it.kind == "acted":
+            found = newest
+    return found
 
 
 def was_handed_over_in(timeline: Iterable[TimelineEntry]) -> bool:

@@ -158,6 +158,12 @@ class Account(Part, frozen=True):
     """Whether the swarm once gave it to people."""
     has_calls: bool = True
     """Whether the log would tell who was called: operators have let the teller write there."""
+    is_frozen: bool = False
+    """Whether a freeze keeps the swarm from repairing it now."""
+    frozen_ms: int = 0
+    """For how long one did."""
+    thawed_by: str = ""
+    """Who ended that."""
 
     @property
     def cause(self) -> Cause | None:

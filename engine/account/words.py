@@ -27,6 +27,7 @@ _OPEN = {
     IncidentStatus.OBSERVED: "The swarm knows a repair and may only observe; it is still open.",
     IncidentStatus.AWAITING_APPROVAL: "A repair waits for an operator's yes; it is still open.",
 }
+_FROZEN = "The swarm repairs nothing while automation is frozen; it is still open."
 _UNTOUCHED = "The swarm has repaired nothing and handed it to people; it is still open."
 
 
@@ -170,16 +171,14 @@ def story(account: Account, noticed: str = "") -> str:
     unclear = [it for it in own if it.helped is None]
     said = [f"“{it.text}”" for it in account.said[-MOST_SAID:]]
     found = []
+    if account.frozen_ms and not account.is_frozen:
+        found.append(f"Automation was frozen for {span(account.frozen_ms)} of it.")
     if in_vain:
         found.append(f"The swarm {_texts(in_vain)}, which did not help: {in_vain[-1].why}.")
     if helped:
         noticed = f"noticed it after {noticed} and " if noticed else ""
-        if account.approved_by:
-            how = f" once {account.approved_by} had approved"
-        else:
-            is_alone = not (in_vain or said or account.looked_after_by)
-            how = f" by itself{', so nobody had to act' if is_alone else ''}"
-        found.append(f"The swarm {noticed}{helped}{how}.")
+        is_alone = not (in_vain or said or account.looked_after_by)
+        found.append(f"The swarm {noticed}{helped} {_how(account, is_alone=is_alone)}.")
     elif unclear:
         why = unclear[-1].why
         doubt = f"; whether that helped is not known, as {why}" if why else ""
@@ -192,11 +191,7 @@ def story(account: Account, noticed: str = "") -> str:
     if said:
         found.append(f"People wrote: {listed(said)}.")
     if not account.is_over:
-        status = IncidentStatus(account.status)
-        is_untouched = status is IncidentStatus.HANDED_OVER and not own
-        found.append(
-            _UNTOUCHED if is_untouched else _OPEN.get(status, "The swarm is working on it.")
-        )
+        found.append(_standing(account, was_tried=bool(own)))
     else:
         if not helped:
             found.append(
@@ -206,6 +201,25 @@ def story(account: Account, noticed: str = "") -> str:
         if account.felt.failed and not account.felt.is_kept:
             found.append(f"{sentence(lost(account))}.")
     return " ".join(found)
+
+
+def _how(account: Account, *, is_alone: bool) -> str:
+    """Whose word a repair needed."""
+    if account.approved_by:
+        return f"once {account.approved_by} had approved"
+    if account.thawed_by:
+        return f"once {account.thawed_by} had let automation go on"
+    return f"by itself{', so nobody had to act' if is_alone else ''}"
+
+
+def _standing(account: Account, *, was_tried: bool) -> str:
+    """Whose turn it is in an open incident."""
+    status = IncidentStatus(account.status)
+    if account.is_frozen:
+        return _FROZEN
+    if status is IncidentStatus.HANDED_OVER and not was_tried:
+        return _UNTOUCHED
+    return _OPEN.get(status, "The swarm is working on it.")
 
 
 def about(count: int) -> str:

@@ -19,6 +19,7 @@ from engine.account.words import (
 )
 from engine.answering.question import OF_DEEDS, RECENT_MS, Aim, Question
 from engine.answering.users import Served, to_blame
+from engine.cluster.fleet_manifest import OUTSIDE
 from engine.postmortem.impact import Bad
 from engine.postmortem.model import Postmortem
 from engine.postmortem.tasks import REPLACE
@@ -330,7 +331,10 @@ class OneIncident:
         if not end_ms:
             return f"It began {self._at(told.began_ms)} and is not over after {span(lasted_ms)}: {broken}."
         felt = told.impact
-        users = f"; users were without {felt.subject} for {span(felt.bad_ms)}" if felt.bad else ""
+        how = "not served" if felt.subject == OUTSIDE else f"without {felt.subject}"
+        users = f"; users were {how} for {span(felt.bad_ms)}" if felt.bad else ""
+        if self._account.frozen_ms:
+            users += f"; automation was frozen for {span(self._account.frozen_ms)}"
         began, end = (
             datetime.fromtimestamp(it / 1_000, self._zone) for it in (told.began_ms, end_ms)
         )

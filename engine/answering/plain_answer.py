@@ -6,7 +6,7 @@ from datetime import tzinfo
 
 import msgspec
 
-from engine.account.words import by_people, called, changed, sentence
+from engine.account.words import by_people, called, changed, sentence, span
 from engine.answering.answer import Answer, Part, Statement
 from engine.answering.first_line import (
     OF_USERS,
@@ -159,6 +159,9 @@ class _Writer:
             return
         if question.aim is Aim.FROZEN and self._known.seen_ms:
             yield Statement(self._frozen_or_not())
+            if told is not None and told.account is not None and told.account.frozen_ms:
+                held = f"It was frozen for {span(told.account.frozen_ms)} of {told.incident}."
+                yield Statement(held, (self._id,))
             return
         if self._known.is_frozen and self._is_fresh and not question.since_ms:
             yield Statement(FROZEN)

@@ -5,7 +5,14 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from engine.account.felt import LEAST_PERMILLE, Feeling
-from engine.account.making import Seen, account_of, said_in, taken_over_in, was_handed_over_in
+from engine.account.making import (
+    Seen,
+    account_of,
+    said_in,
+    taken_over_in,
+    thawed_in,
+    was_handed_over_in,
+)
 from engine.account.model import Account, Felt
 from engine.postmortem.gathering import Gathering
 from engine.postmortem.model import Impact
@@ -24,6 +31,8 @@ def account_in(gathered: Gathering, felt: Impact, seen: Sequence[ScreenState]) -
         alerts=gathered.beside.alerts,
         commits=gathered.beside.commits,
         said=said_in(gathered.record),
+        frozen_ms=gathered.frozen_ms,
+        thawed_by=thawed_in(gathered.record) if gathered.frozen_ms else "",
         taken_over_by=taken_over_in(gathered.record),
         was_handed_over=was_handed_over_in(gathered.record),
         called=tuple(gathered.called),

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from engine.account.making import as_heard
+from engine.account.making import as_heard, awaits_repair
 from engine.account.model import CALLED, Beside, Called
 from engine.consensus.epochs import Epochs
 from engine.council import Council, Happening
@@ -55,6 +55,9 @@ class Gathering:
         """By attempt."""
         self.acted_ms = 0
         """When the last repair was done."""
+        self.frozen_ms = 0
+        """For how long a freeze kept the swarm from repairing."""
+        self._is_frozen = False
         self.opened_ms = 0
         self.closed_ms = 0
         self.newest_ms = 0
@@ -76,6 +79,8 @@ class Gathering:
 
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
         """Take in the next entry and what the council made of it."""
+        if self._is_frozen:
+            self.frozen_ms += max(0, received_ms - self.newest_ms)
         self.newest_ms = received_ms
         self._story.ordered(entry, happenings, received_ms)
         for it in happenings:
@@ -90,6 +95,9 @@ class Gathering:
             if event.timeline is not None:
                 self._keep(event.incident, event.timeline)
         self._story.news.clear()
+        self._is_frozen = (
+            bool(self.council.frozen) and self.incident is not None and awaits_repair(self.incident)
+        )
 
     def _note(self, it: Happening, number: int, at_ms: int) -> None:
         incident = self.council.incidents.get(self.key)

@@ -41,12 +41,15 @@ def tasks_of(
     is_sure: bool = True,
     told: str = "",
     meanwhile: Sequence[str] = (),
+    is_frozen: bool = False,
 ) -> Iterator[Task]:
-    """Everything that follows from how it went, the cause first.
+    """Everything that follows from how it went: what ends it, then the cause.
 
     ``is_sure`` says that the suspect is the cause, ``told`` what its log says is wrong, ``meanwhile`` what
     was wrong elsewhere. ``liars`` are agents that the log proves to have lied, and that have no new key yet.
     """
+    if is_frozen:
+        yield Task(text="Let automation go on, or mend it yourself.", command="main.py thaw")
     diagnosis = incident.told_diagnosis
     suspect = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
     if suspect is not None and is_sure:

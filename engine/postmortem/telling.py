@@ -101,6 +101,7 @@ def tell(
                 is_sure=cause.is_sure,
                 told=cause.suspect.told if cause.suspect else "",
                 meanwhile=meanwhile,
+                is_frozen=account.is_frozen,
             )
         ),
         certificates=tuple(_certificates(incident)),

@@ -16,6 +16,7 @@ from engine.account.making import (
     as_quoted,
     said_in,
     taken_over_in,
+    thawed_in,
     was_handed_over_in,
 )
 from engine.account.model import Account, Alert, Felt
@@ -68,6 +69,7 @@ def _ended(
         said=said_in(timeline),
         commits=feelings.commits if feelings is not None else (),
         approved_by=approved_in(timeline),
+        thawed_by=thawed_in(timeline),
         taken_over_by=taken_over_in(timeline),
         was_handed_over=was_handed_over_in(timeline),
     )

@@ -11,12 +11,12 @@ import msgspec
 from engine.account.deeds import done_by, failed_in
 from engine.cluster.action_catalogue import tag_of
 from engine.council import Council, Happening, IncidentStatus
-from engine.council.state import Incident
+from engine.council.state import Incident, Proposal
 from engine.projection.commands import proposal_to_show, would_do
 from engine.projection.incident import title_of
 from engine.projection.operation_text import describe
 from engine.resources.bindings import Binding
-from engine.vocabulary import IncidentKey, Repair, RollBack
+from engine.vocabulary import Frozen, IncidentKey, Repair, RollBack, Thawed, Verdict
 
 MAX_SAID = 8
 """Words of people that are kept of one incident."""
@@ -77,6 +77,9 @@ class Accounts:
     def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
         """Take in what followed from the next entry."""
         for it in happenings:
+            if isinstance(it.operation, Frozen | Thawed) and it.kind != "ignored":
+                for held in self._council.open_incidents:
+                    self._hear(self.found.get(held.key), it)
             incident = self._council.incidents.get(it.incident) if it.incident else None
             if incident is None or it.kind == "ignored":
                 continue
@@ -101,12 +104,22 @@ class Accounts:
         if it.kind == "closed":
             account.closed_ms = at_ms
         chosen = proposal_to_show(incident, self._council)
-        if it.kind in _PLANNED and chosen is not None:
+        if chosen is not None and (it.kind in _PLANNED or self._is_carried(chosen, it)):
             account.planned_ms = account.planned_ms or at_ms
             account.actions = chosen.plan.actions
             account.plan = would_do(incident, self._council, self._resources)
-        if it.operation is not None and it.author in self._council.genesis.operators:
-            words = f"{it.author}: {it.kind} {describe(it.operation)}".rstrip()
+        self._hear(account, it)
+
+    def _is_carried(self, chosen: Proposal, it: Happening) -> bool:
+        """Whether this vote leaves enough for it: a freeze puts the decision off, and votes come after one."""
+        votes = chosen.count(Verdict.ACCEPT)
+        return it.kind == "assessed" and votes >= self._council.genesis.quorum
+
+    def _hear(self, account: Account | None, it: Happening) -> None:
+        is_order = it.author in self._council.genesis.operators
+        if account is not None and it.operation is not None and is_order:
+            verb = "said that" if isinstance(it.operation, Frozen | Thawed) else it.kind
+            words = f"{it.author}: {verb} {describe(it.operation)}".rstrip()
             account.said = (*account.said, words)[-MAX_SAID:]
 
     def _see(self, account: Account | None, incident: Incident) -> None:

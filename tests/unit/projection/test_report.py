@@ -14,7 +14,16 @@ from engine.resources.bindings import Supervisord
 from engine.service.screen_history import Sightings, read_runs
 from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Diagnosed, FaultKind, Hypothesis, Noted, OutcomeKind, Policy
+from engine.vocabulary import (
+    Diagnosed,
+    FaultKind,
+    Frozen,
+    Hypothesis,
+    Noted,
+    OutcomeKind,
+    Policy,
+    Thawed,
+)
 from tests.court import (
     AGENTS,
     CHECKOUT,
@@ -220,3 +229,18 @@ def test_people_are_told_what_to_run_and_not_that_the_swarm_has_failed():
 
     assert (alarm.kind, alarm.why) == ("handed-over", "the swarm may only observe here")
     assert "supervisord restarts pay" in alarm.remedy
+
+
+def test_under_a_freeze_the_repair_was_known_when_enough_had_voted_and_the_thaw_is_told():
+    court = Told()
+    court.say(OPERATOR, Frozen(court.command()))
+    court.open()
+    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+    court.propose(restart())
+    court.accept(*AGENTS)
+    voted_ms = court.now_ms
+    court.say(OPERATOR, Thawed(court.command()))
+
+    assert 0 < court.account.planned_ms <= voted_ms
+    assert "5 of 5 agents agree" in court.account.plan
+    assert court.account.said == (f"{OPERATOR}: said that automation goes on",)

@@ -1,0 +1,67 @@
+"""An outage that a freeze prolonged is not told as one that the swarm was slow at, or mended alone."""
+
+from pathlib import Path
+
+from engine.postmortem.model import Postmortem
+from engine.postmortem.past import Past
+from engine.vocabulary import Frozen, Thawed
+from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, Court, restart
+from tests.unit.postmortem.clerk import CRASH, write_down
+
+
+def held() -> Court:
+    """Frozen before payments crashed; all agents are for a restart."""
+    court = Court(probe=False)
+    court.say(OPERATOR, Frozen(court.command()))
+    court.open()
+    court.say(DIAGNOSIS, CRASH)
+    court.propose(restart())
+    court.accept(*AGENTS)
+    return court
+
+
+def told_of(court: Court, folder: Path) -> Postmortem:
+    past = Past(write_down(court, folder), folder / "cache")
+    try:
+        return past.postmortem(CHECKOUT)
+    finally:
+        past.close()
+
+
+def test_while_it_lasts_nobody_is_said_to_work_on_it_and_the_thaw_comes_first(
+    tmp_path: Path,
+) -> None:
+    told = told_of(held(), tmp_path)
+
+    assert "repairs nothing while automation is frozen" in told.summary
+    assert "working on it" not in told.summary
+    assert told.tasks[0].command == "main.py thaw"
+
+
+def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path) -> None:
+    court = held()
+    court.say(OPERATOR, Thawed(court.command()))
+    court.certify()
+    court.act()
+    court.recover()
+
+    told = told_of(court, tmp_path)
+
+    assert "Automation was frozen for 8.0 s of it." in told.summary
+    assert f"once {OPERATOR} had let automation go on" in told.summary
+    assert all(it.command != "main.py thaw" for it in told.tasks)
+
+
+def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
+    court = Court(probe=False)
+    court.open()
+    court.say(DIAGNOSIS, CRASH)
+    court.run_to_acted(restart())
+    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, Thawed(court.command()))
+    court.recover()
+
+    summary = told_of(court, tmp_path).summary
+
+    assert "by itself, so nobody had to act" in summary
+    assert "frozen" not in summary
