@@ -50,7 +50,7 @@ connect: $(VENV)/.base
 window: $(VENV)/.window
 	@exec $(BIN)/python main.py up --drill demo --window --plain
 
-# Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one fleet that has
+# Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one busy fleet with
 # a swarm beside it (with two, deadlines pass on a slow machine). What only computes gets the time that they
 # leave. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
 test: $(EVERYTHING) screen coverage
@@ -89,7 +89,7 @@ test-computing: $(EVERYTHING)
 		code=$$?; echo; echo "== tests that only compute"; cat build/tests-computing.log; exit $$code
 
 test-storms: $(EVERYTHING)
-	@$(BIN)/python -m pytest $(STORMS) -n 2
+	@$(BIN)/python -m pytest $(STORMS) -n 2 --timeout=2400
 
 # Part of `test`, in which these tests run only once: fails below 100 %, and nothing can be excluded from that.
 coverage: $(EVERYTHING)

@@ -24,8 +24,6 @@ from infra.stacks.replica_files import OWN_FOLDER, RUN_FOLDER
 from main import make_parser
 from tests.aws.conftest import BUILD, OWNERS
 
-"""The synthesis, before the first of them, takes a minute on a busy machine."""
-
 Resource = dict[str, Any]
 NAMES = Names(environment("prod", OWNERS))
 

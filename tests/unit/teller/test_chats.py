@@ -312,7 +312,6 @@ async def test_who_sees_the_discord_channel_may_acknowledge_and_note(tmp_path: P
 
 
 @pytest.mark.usefixtures("hurried")
-@pytest.mark.usefixtures("hurried")
 async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, DISCORD) as it:
         it.office.discord.takes_connections = False
