@@ -23,6 +23,7 @@ from engine.vocabulary import (
     Evidence,
     FaultKind,
     Hypothesis,
+    Policy,
     SignalKind,
 )
 
@@ -113,15 +114,17 @@ def account_of(
         ended_as=str(ended.how) if ended is not None else "",
         was_handed_over=seen.was_handed_over,
         has_calls=council is None or bool(amendments_of(council.genesis).speakers),
-        is_frozen=council is not None and bool(council.frozen) and awaits_repair(incident),
+        is_frozen=council is not None and is_held_by_freeze(incident, council),
         frozen_ms=seen.frozen_ms,
         thawed_by=seen.thawed_by,
     )
 
 
-def awaits_repair(incident: Incident) -> bool:
-    """Whether it is the swarm's to mend and not yet repaired: only then is a freeze in its way."""
-    status = incident.status
+def is_held_by_freeze(incident: Incident, council: Council) -> bool:
+    """Whether a freeze is in the way: the incident is the swarm's to mend, and not yet repaired."""
+    status, live = incident.status, incident.attempt.live
+    if not council.frozen or (live is not None and council.mode(live.plan) is Policy.OBSERVE):
+        return False
     return status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
 
 
@@ -149,7 +152,9 @@ def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
     found = newest = ""
     for it in timeline:
         if it.kind == "thawed":
-            newest = it.who
+            newest = newest or it.who
+        elif it.kind == "frozen":
+            newest = ""
         elif it.kind == "acted":
             found = newest
     return found

@@ -172,7 +172,7 @@ def story(account: Account, noticed: str = "") -> str:
     said = [f"“{it.text}”" for it in account.said[-MOST_SAID:]]
     found = []
     if account.frozen_ms and not account.is_frozen:
-        found.append(f"Automation was frozen for {span(account.frozen_ms)} of it.")
+        found.append(f"A freeze held the swarm back for {span(account.frozen_ms)}.")
     if in_vain:
         found.append(f"The swarm {_texts(in_vain)}, which did not help: {in_vain[-1].why}.")
     if helped:
@@ -216,7 +216,8 @@ def _standing(account: Account, *, was_tried: bool) -> str:
     """Whose turn it is in an open incident."""
     status = IncidentStatus(account.status)
     if account.is_frozen:
-        return _FROZEN
+        asks = status is IncidentStatus.AWAITING_APPROVAL
+        return f"{_OPEN[status]} Automation is frozen, too." if asks else _FROZEN
     if status is IncidentStatus.HANDED_OVER and not was_tried:
         return _UNTOUCHED
     return _OPEN.get(status, "The swarm is working on it.")

@@ -334,7 +334,7 @@ class OneIncident:
         how = "not served" if felt.subject == OUTSIDE else f"without {felt.subject}"
         users = f"; users were {how} for {span(felt.bad_ms)}" if felt.bad else ""
         if self._account.frozen_ms:
-            users += f"; automation was frozen for {span(self._account.frozen_ms)}"
+            users += f"; a freeze held the swarm back for {span(self._account.frozen_ms)}"
         began, end = (
             datetime.fromtimestamp(it / 1_000, self._zone) for it in (told.began_ms, end_ms)
         )

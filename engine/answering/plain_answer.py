@@ -160,7 +160,7 @@ class _Writer:
         if question.aim is Aim.FROZEN and self._known.seen_ms:
             yield Statement(self._frozen_or_not())
             if told is not None and told.account is not None and told.account.frozen_ms:
-                held = f"It was frozen for {span(told.account.frozen_ms)} of {told.incident}."
+                held = f"In {told.incident} a freeze held the swarm back for {span(told.account.frozen_ms)}."
                 yield Statement(held, (self._id,))
             return
         if self._known.is_frozen and self._is_fresh and not question.since_ms:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from engine.account.making import as_heard, awaits_repair
+from engine.account.making import as_heard, is_held_by_freeze
 from engine.account.model import CALLED, Beside, Called
 from engine.consensus.epochs import Epochs
 from engine.council import Council, Happening
@@ -79,7 +79,10 @@ class Gathering:
 
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
         """Take in the next entry and what the council made of it."""
-        if self._is_frozen:
+        # What was under way when the freeze came did not wait for it.
+        if self._is_frozen and not any(
+            (it.kind, it.incident) == ("acted on", self.key) for it in happenings
+        ):
             self.frozen_ms += max(0, received_ms - self.newest_ms)
         self.newest_ms = received_ms
         self._story.ordered(entry, happenings, received_ms)
@@ -95,8 +98,8 @@ class Gathering:
             if event.timeline is not None:
                 self._keep(event.incident, event.timeline)
         self._story.news.clear()
-        self._is_frozen = (
-            bool(self.council.frozen) and self.incident is not None and awaits_repair(self.incident)
+        self._is_frozen = self.incident is not None and is_held_by_freeze(
+            self.incident, self.council
         )
 
     def _note(self, it: Happening, number: int, at_ms: int) -> None:

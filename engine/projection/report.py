@@ -12,11 +12,12 @@ from engine.account.deeds import done_by, failed_in
 from engine.cluster.action_catalogue import tag_of
 from engine.council import Council, Happening, IncidentStatus
 from engine.council.state import Incident, Proposal
+from engine.council.voting import is_carried
 from engine.projection.commands import proposal_to_show, would_do
 from engine.projection.incident import title_of
 from engine.projection.operation_text import describe
 from engine.resources.bindings import Binding
-from engine.vocabulary import Frozen, IncidentKey, Repair, RollBack, Thawed, Verdict
+from engine.vocabulary import Frozen, IncidentKey, Repair, RollBack, Thawed
 
 MAX_SAID = 8
 """Words of people that are kept of one incident."""
@@ -112,8 +113,7 @@ class Accounts:
 
     def _is_carried(self, chosen: Proposal, it: Happening) -> bool:
         """Whether this vote leaves enough for it: a freeze puts the decision off, and votes come after one."""
-        votes = chosen.count(Verdict.ACCEPT)
-        return it.kind == "assessed" and votes >= self._council.genesis.quorum
+        return it.kind == "assessed" and is_carried(chosen, self._council.genesis)
 
     def _hear(self, account: Account | None, it: Happening) -> None:
         is_order = it.author in self._council.genesis.operators

@@ -259,8 +259,6 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
         lines += _fact("certified", f"{clean(incident.certificate)[:16]}…", width, Role.OK)
     elif has_lapsed:
         since = f"at {clock(incident.not_after_ms, zone)}: nobody can carry it out any more"
-        if state.swarm is not None and state.swarm.frozen and not incident.closed_ms:
-            since += "; a thaw lets the swarm plan anew"
         lines += _fact("▲ lapsed", since, width, Role.DIM if incident.closed_ms else Role.WARN)
     else:
         until = f"{clock(incident.not_after_ms, zone)}, digest {clean(incident.plan_digest)[:8]}…"

@@ -2,16 +2,22 @@
 
 from pathlib import Path
 
+import pytest
+
+from engine.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.postmortem.model import Postmortem
 from engine.postmortem.past import Past
-from engine.vocabulary import Frozen, Thawed
+from engine.projection.accounts import ended
+from engine.projection.story import Story
+from engine.vocabulary import Frozen, Policy, Thawed
 from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, Court, restart
+from tests.unit.ledger.notary import Notary
 from tests.unit.postmortem.clerk import CRASH, write_down
 
 
-def held() -> Court:
+def held(rules: Rules = DRILL_RULES) -> Court:
     """Frozen before payments crashed; all agents are for a restart."""
-    court = Court(probe=False)
+    court = Court(rules, probe=False)
     court.say(OPERATOR, Frozen(court.command()))
     court.open()
     court.say(DIAGNOSIS, CRASH)
@@ -47,7 +53,7 @@ def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path)
 
     told = told_of(court, tmp_path)
 
-    assert "Automation was frozen for 8.0 s of it." in told.summary
+    assert "A freeze held the swarm back for 8.0 s." in told.summary
     assert f"once {OPERATOR} had let automation go on" in told.summary
     assert all(it.command != "main.py thaw" for it in told.tasks)
 
@@ -64,4 +70,34 @@ def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
     summary = told_of(court, tmp_path).summary
 
     assert "by itself, so nobody had to act" in summary
-    assert "frozen" not in summary
+    assert "freeze" not in summary
+
+
+def test_no_thaw_is_asked_for_where_the_swarm_may_only_observe(tmp_path: Path) -> None:
+    observe = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
+
+    assert all(it.command != "main.py thaw" for it in told_of(held(observe), tmp_path).tasks)
+
+
+@pytest.mark.parametrize("was_frozen", [True, False])
+def test_the_last_message_tells_of_a_thaw_only_if_it_ended_a_freeze(
+    tmp_path: Path, was_frozen: bool
+) -> None:
+    court = held() if was_frozen else Court(probe=False)
+    if not was_frozen:
+        court.open()
+    court.say(OPERATOR, Thawed(court.command()))
+    if was_frozen:
+        court.certify()
+        court.act()
+    else:
+        court.run_to_acted(restart())
+    court.recover()
+    council = court.new_council()
+    story = Story(council)
+    for entry, said in zip(Notary(court, tmp_path).entries, court.log, strict=True):
+        story.ordered(entry, council.apply(*said), 1_000 * entry.sequence_number)
+
+    (last,) = ended(council, story)
+
+    assert ("had let automation go on" in repr(last)) is was_frozen

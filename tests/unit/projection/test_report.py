@@ -237,10 +237,11 @@ def test_under_a_freeze_the_repair_was_known_when_enough_had_voted_and_the_thaw_
     court.open()
     court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
     court.propose(restart())
-    court.accept(*AGENTS)
+    court.accept(*AGENTS[:3])
     voted_ms = court.now_ms
+    court.accept(*AGENTS[3:])
     court.say(OPERATOR, Thawed(court.command()))
 
-    assert 0 < court.account.planned_ms <= voted_ms
+    assert court.account.planned_ms == voted_ms
     assert "5 of 5 agents agree" in court.account.plan
     assert court.account.said == (f"{OPERATOR}: said that automation goes on",)
