@@ -62,7 +62,10 @@ class Ramps:
             self._forget()
         place = self._count
         self._values[place] = value
-        self._smooth[place] = self._values[max(0, place - 3) : place + 1].mean()
+        newest = self._values[max(0, place - 3) : place + 1]
+        self._smooth[place] = np.add.reduce(newest) / len(
+            newest
+        )  # ``mean`` takes four times as long.
         self._sums[:, place + 1] = self._sums[:, place] + (value, value * place, value * value)
         self._count += 1
 

@@ -6,6 +6,7 @@ A counter may start again from 0 with its process; increments are what is kept (
 
 from bisect import bisect_left, bisect_right
 from collections import deque
+from operator import add, lt, sub
 
 import msgspec
 
@@ -190,15 +191,10 @@ class LinkSeries:
             self._totals.append((0,) * len(raw))
             self._folded_to_ms = seen.at_ms
         else:
-            reset = any(new < old for new, old in zip(raw, self._last_raw, strict=True))
+            reset = any(map(lt, raw, self._last_raw))
             self.resets += reset
-            base = (0,) * len(raw) if reset else self._last_raw
-            self._totals.append(
-                tuple(
-                    total + new - old
-                    for total, new, old in zip(self._totals[-1], raw, base, strict=True)
-                )
-            )
+            grown = raw if reset else map(sub, raw, self._last_raw)
+            self._totals.append(tuple(map(add, self._totals[-1], grown)))
         self._last_raw = raw
         self.lag_ms = seen.lag_ms
         self._times.append(seen.at_ms)
@@ -235,7 +231,5 @@ class LinkSeries:
         ]
 
     def _between(self, first: int, last: int) -> Counts:
-        grown = [
-            new - old for new, old in zip(self._totals[last], self._totals[first], strict=True)
-        ]
+        grown = map(sub, self._totals[last], self._totals[first])
         return Counts(self._times[last] - self._times[first], *grown)

@@ -648,8 +648,10 @@ class SlidingWindow:
         """
         found: dict[tuple[str, str, str], int] = {}
         seen_here: set[tuple[str, str, str]] = set()
-        for row in self._logs.get(ServiceName(service), ()):
-            if from_ms <= row.at_ms <= to_ms:
+        for row in reversed(self._logs.get(ServiceName(service), ())):
+            if row.at_ms < from_ms:
+                break
+            if row.at_ms <= to_ms:
                 key = (row.level, row.template, row.cause)
                 found[key] = found.get(key, 0) + row.count
                 if not row.relayed:
