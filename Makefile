@@ -31,7 +31,7 @@ STORMS := tests/simulator/test_storms.py
 PURE_FOLDERS := simulator laws unit/agents unit/council unit/detection unit/diagnosis unit/evaluation unit/kubernetes unit/senses
 HAVE_DEADLINES := laws/test_message_limits unit/agents/test_own_questions unit/agents/test_process unit/evaluation/test_command
 COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \
-	$(patsubst %,tests/aws/test_%.py,assembly templates permissions optional_stacks) tests/unit/bench/test_five.py tests/unit/bench/test_council.py
+	$(patsubst %,tests/aws/test_%.py,assembly templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_five.py tests/unit/bench/test_council.py
 CHECKS := check-format check-lint check-mypy check-basedpyright check-imports check-words
 
 .DEFAULT_GOAL := run
@@ -62,6 +62,7 @@ test: $(EVERYTHING) screen coverage
 
 # The CDK's own validator takes seconds to start; tests/aws/test_assembly.py has had it read the same blueprints.
 test-fleet: export CDK_VALIDATION := false
+test-fleet: export NODE_COMPILE_CACHE := $(CURDIR)/build/node
 test-fleet: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== tests with real processes"
@@ -122,7 +123,8 @@ bench: $(VENV)/.base
 # Every fault that a fleet of its own is proved with, one after another; a run that was cut off goes on where it ended.
 bench-night: $(EVERYTHING)
 	@echo "== a night of faults"
-	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_day.py
+	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_day.py \
+		tests/fleet/test_replacing.py
 
 # The pictures of the 3D window in the documentation; needs no screen.
 screenshots: $(VENV)/.window

@@ -3,11 +3,7 @@
 import json
 from pathlib import Path
 
-import pytest
-
 from lab.aws_emulator.provisioners import HANDLERS
-
-pytestmark = pytest.mark.timeout(300)
 
 
 def test_the_private_parts_that_we_name_exist() -> None:

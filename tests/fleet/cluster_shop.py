@@ -1,5 +1,6 @@
 """A shop in a cluster, and ``main.py connect`` beside it with nothing but kubectl: no requests are told of."""
 
+import json
 import os
 import subprocess
 import time
@@ -126,6 +127,22 @@ class ClusterShop:
 
     def wait_for_rollout(self, workload: str) -> None:
         self.kubectl("rollout", "status", workload, "--timeout=120s")
+
+    def clear_away_the_ended(self, app: str) -> None:
+        """Take the pods of ``app`` that are to go away once they have ended: the kubelet may take a minute for it."""
+
+        def going() -> list[Thing]:
+            pods = json.loads(self.kubectl("get", "pods", f"--selector=app={app}", "--output=json"))
+            return [it for it in pods["items"] if "deletionTimestamp" in it["metadata"]]
+
+        patience = Patience(60)
+        while pods := going():
+            assert not patience.is_over(), pods
+            for it in pods:
+                if not any("running" in one["state"] for one in it["status"]["containerStatuses"]):
+                    name = it["metadata"]["name"]
+                    self.kubectl("delete", "pod", name, "--force", "--ignore-not-found")
+            time.sleep(1)
 
     def stays_silent(self, for_s: float, after: int) -> None:
         """Nothing may be opened for what has happened."""

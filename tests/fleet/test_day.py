@@ -30,6 +30,16 @@ pytestmark = [
 
 AFTER_S = 5
 """An alarm in vain that comes later than this fails what follows: that expects one, about another service."""
+UNTIL_IT_IS_ENDED = """
+works = "! test -e under-way"
+[[scene]]
+name = "long"
+begin = "touch under-way"
+end = "rm under-way"
+blame = "counter"
+mends = "people"
+lasts_s = 90
+"""
 
 
 @pytest.fixture(scope="module")
@@ -84,6 +94,20 @@ def test_a_day_tells_what_is_ordinary_from_a_fault(office: PostOffice) -> None:
     assert it.returncode == 0
 
 
+def test_ctrl_c_ends_the_fault_under_way(office: PostOffice) -> None:
+    """Before those faults whose incidents stay open for a minute: a day begins only when all is calm."""
+    (office.folder / "long.toml").write_text(UNTIL_IT_IS_ENDED)
+    under_way = office.folder / "under-way"
+    with day(office, "long.toml", "--only", "long") as (it, said):
+        by_hand(under_way.exists, 60, said())
+        it.send_signal(signal.SIGINT)
+        it.wait(60)
+
+    assert not under_way.exists(), said()
+    assert it.returncode == 128 + signal.SIGINT, said()
+    assert "1 not played" in said()
+
+
 def test_what_hangs_is_restarted(office: PostOffice) -> None:
     suffer(office, FAULTS["hang"])
 
@@ -95,18 +119,6 @@ def test_whose_requests_fail_for_a_full_disk_is_left_to_people(office: PostOffic
 def test_a_failed_job_is_left_to_people(office: PostOffice) -> None:
     suffer(office, JOB)
     office.verify()
-
-
-def test_ctrl_c_ends_the_fault_under_way(office: PostOffice) -> None:
-    receipts = office.folder / "receipts.txt"
-    with day(office, "short.toml", "--only", "disk") as (it, said):
-        by_hand(receipts.is_symlink, 60, said())
-        it.send_signal(signal.SIGINT)
-        it.wait(60)
-
-    assert not receipts.is_symlink(), said()
-    assert it.returncode == 128 + signal.SIGINT, said()
-    assert "1 not played" in said()
 
 
 @pytest.mark.night

@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -25,6 +26,7 @@ from engine.ledger.reading import read_any
 from engine.signing import Ed25519Signer
 from engine.vocabulary import Entry
 from tests.fleet.commands import ROOT, command, environment
+from tests.in_process import run_main
 from tests.processes import descendants, naming, read
 
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(520)]
@@ -236,10 +238,8 @@ def checks(path: Path, keys: Path) -> list[str]:
 
 
 def main_verify(drills: Drills, *words: str) -> "subprocess.CompletedProcess[str]":
-    return subprocess.run(
-        command("verify", *words), cwd=ROOT, env=environment(drills.state), check=False,
-        capture_output=True, text=True, timeout=60,
-    )  # fmt: skip
+    with patch.dict(os.environ, XDG_STATE_HOME=str(drills.state)):
+        return run_main("verify", *words)
 
 
 def test_every_ledger_verifies_and_so_does_its_canonical_export(drills: Drills) -> None:

@@ -21,6 +21,23 @@ PINS = tuple(f"requirements/{name}.txt" for name in ("aws", "base", "shop"))
 IMAGE = ("Dockerfile", ".dockerignore", *PINS)
 """An image for containers is made with these, also from an installed copy."""
 PACKED = ("assets", "chaos", "controlroom", "engine", "infra", "lab", "main.py", *IMAGE)
+STORY = [
+    "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
+    "swarm         ready",
+    "payments is broken: exited: signal 9",
+    "opened        ",
+    "corroborated  ",
+    "diagnosed     ",
+    "proposed      ",
+    "assessed      ",
+    "decided       ",
+    "certificate   ",
+    "acted         ",
+    "closed        shop/",  # Then payments or checkout, whichever was seen to suffer first.
+    ": recovered, ",
+    "drill over: ✓ passed",
+]
+"""What is said, in this order."""
 
 
 def said_by(*command: str | Path, **more: str) -> str:
@@ -125,9 +142,13 @@ def test_one_line_tells_the_story_from_an_empty_folder(
         assert "missing (extra shop): fetching them into" in up.said[0]
         up.wait_for("drill over: ✓ passed", 90)
         up.wait_for("check it with: incident-commander verify ", 5)
-        assert "closed        shop/" in up.output.read_text()
     finally:
         # uvx leaves Ctrl-C to the terminal, which tells both.
         code, left = up.end(signal.SIGTERM)
 
+    story = up.output.read_text()
+    places = [story.find(text) for text in STORY]
+    assert places == sorted(places), story
+    assert -1 not in places, story
     assert (code, left) == (0, set())
+    assert not up.paths.root.exists()

@@ -29,6 +29,8 @@ from tests.until import until
 NAMESPACE = "incident-commander-test"
 OWN = os.environ.get("IMAGES", "registry.k8s.io/pause:3.9 registry.k8s.io/pause:3.10").split()
 FAILS = "echo 'ERROR no column tariff'; sleep 1; exit 3"
+AWAY_S = 10
+"""Three times as long as it takes until a service that has died is an incident."""
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.world,
@@ -221,6 +223,8 @@ def test_peoples_work_is_no_incident_and_a_bad_release_is_taken_back(
         shop.kubectl("rollout", "restart", "deployment/api")
         shop.kubectl("delete", "pods", "--selector=app=front", "--wait=false")
         shop.kubectl("scale", "deployment/front", "--replicas=0")
+        shop.stays_silent(AWAY_S, after)
+        shop.clear_away_the_ended("api")
         shop.wait_for_rollout("deployment/api")
         shop.kubectl("scale", "deployment/front", "--replicas=2")
         shop.wait_for_rollout("deployment/front")
@@ -228,6 +232,8 @@ def test_peoples_work_is_no_incident_and_a_bad_release_is_taken_back(
 
         bad = workload("Deployment", "api", container(FAILS), strategy={"type": "Recreate"})
         cluster.apply(shop.namespace, bad)
+        shop.wait_for(("api: deployed anew",), 60, after)
+        shop.clear_away_the_ended("api")
         shop.wait_for(("opened", "api"), 90, after)
         shop.wait_for(("proposed", "roll api back"), 60, after)
         shop.wait_for_rollout("deployment/api")

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world]
     ("kind", "traitor", "convicted"),
     [
         ("conflicting_votes", "communication-1", ["communication-1"]),
-        ("silent", "detection-1", []),
+        pytest.param("silent", "detection-1", [], marks=pytest.mark.night),
     ],
 )
 def test_a_drill_against_a_traitor_ends_with_a_new_key_and_a_full_budget(

@@ -1,4 +1,4 @@
-"""``main.py up`` tells the story of a real incident, and leaves nothing behind, however it ends."""
+"""``main.py up`` leaves nothing behind, however it ends; its story is read in ``test_installed``."""
 
 import asyncio
 import os
@@ -51,36 +51,7 @@ def calm(tmp_path: Path) -> Iterator[Up]:
     yield from started(tmp_path)
 
 
-def test_the_story_is_told_from_a_healthy_fleet_to_its_repair_and_ctrl_c_ends_all(demo: Up) -> None:
-    demo.wait_for("drill over", 90)
-
-    code, left = demo.end(signal.SIGINT)
-
-    story = demo.output.read_text()
-    told = [
-        "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
-        "swarm         ready",
-        "payments is broken: exited: signal 9",
-        "opened        ",
-        "corroborated  ",
-        "diagnosed     ",
-        "proposed      ",
-        "assessed      ",
-        "decided       ",
-        "certificate   ",
-        "acted         ",
-        "closed        shop/",  # Then payments or checkout, whichever was seen to suffer first.
-        ": recovered, ",
-        "drill over: ✓ passed",
-    ]
-    places = [story.find(text) for text in told]
-    assert places == sorted(places), story
-    assert -1 not in places, story
-    assert (code, left) == (0, set())
-    assert not demo.paths.root.exists()
-
-
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_in_the_middle_of_an_incident_it_ends_without_a_process_or_a_fault_left(
     demo: Up, number: signal.Signals
 ) -> None:
@@ -89,7 +60,8 @@ def test_in_the_middle_of_an_incident_it_ends_without_a_process_or_a_fault_left(
     code, left = demo.end(number)
 
     assert left == set()
-    assert code == (0 if number is signal.SIGTERM else -signal.SIGKILL)
+    assert code == (0 if number is signal.SIGINT else -signal.SIGKILL)
+    assert number is signal.SIGKILL or not demo.paths.root.exists()
 
 
 # --- the parts come back --------------------------------------------------------------------------

@@ -1,0 +1,109 @@
+"""The way of a screen to a deployed engine: what it is made of, and who may open it."""
+
+import json
+from pathlib import Path
+
+from engine.aws.metrics_publisher import HEARTBEAT_KEY
+from infra.names import STREAM_PORT
+from tests.aws.conftest import OPERATORS
+from tests.aws.test_templates import listed, one, resources, statements, template
+from tests.deploy.client_calls import needed_actions
+
+
+def test_its_task_has_no_key_no_volume_and_no_right_but_to_be_spoken_through(
+    prod_assembly: Path,
+) -> None:
+    task = one(prod_assembly, "AWS::ECS::TaskDefinition", Family="ic-prod-tunnel")["Properties"]
+    [container] = task["ContainerDefinitions"]
+    may = {
+        action
+        for role, statement in statements(prod_assembly)
+        if role == "ic-prod-tunnel"
+        for action in listed(statement["Action"])
+    }
+
+    assert "Volumes" not in task
+    assert "Environment" not in container
+    assert "Secrets" not in container
+    assert {action.partition(":")[0] for action in may} == {"ssmmessages"}
+    # Where its caller's machine has died, nobody ends it.
+    assert (container["EntryPoint"], container["Command"]) == (["sleep"], ["28800"])
+
+
+def test_no_role_that_its_caller_may_hand_it_can_do_more_than_fetch_its_image(
+    prod_assembly: Path,
+) -> None:
+    """Whoever starts a task may name another role and another command for it."""
+    policy = one(prod_assembly, "AWS::IAM::ManagedPolicy", ManagedPolicyName="ic-prod-screens")
+    [passed] = [
+        it
+        for it in policy["Properties"]["PolicyDocument"]["Statement"]
+        if it["Action"] == "iam:PassRole"
+    ]
+    of_tunnel = template(prod_assembly, "Tunnel")["Resources"].values()
+    roles = [it["Properties"]["RoleName"] for it in of_tunnel if it["Type"] == "AWS::IAM::Role"]
+    added = [
+        action
+        for it in of_tunnel
+        if it["Type"] == "AWS::IAM::Policy"
+        for statement in it["Properties"]["PolicyDocument"]["Statement"]
+        for action in listed(statement["Action"])
+    ]
+
+    assert {it.rpartition("/")[2] for it in passed["Resource"]} == {*roles}
+    assert {action.partition(":")[0] for action in added} == {"ecr"}
+
+
+def test_nothing_runs_while_nobody_looks(prod_assembly: Path) -> None:
+    kinds = {it["Type"] for it in template(prod_assembly, "Tunnel")["Resources"].values()}
+
+    assert "AWS::ECS::Service" not in kinds
+
+
+def test_it_reaches_the_engines_stream_and_aws_and_nobody_reaches_it(prod_assembly: Path) -> None:
+    stack = template(prod_assembly, "Tunnel")["Resources"]
+    [group] = [it for it in stack.values() if it["Type"] == "AWS::EC2::SecurityGroup"]
+    [out] = [it["Properties"] for it in stack.values() if it["Type"].endswith("GroupEgress")]
+    [into] = [it["Properties"] for it in stack.values() if it["Type"].endswith("GroupIngress")]
+
+    assert [it["FromPort"] for it in group["Properties"]["SecurityGroupEgress"]] == [443]
+    assert "SecurityGroupIngress" not in group["Properties"]
+    assert out["FromPort"] == out["ToPort"] == into["FromPort"] == into["ToPort"] == STREAM_PORT
+    assert out["DestinationSecurityGroupId"] == into["GroupId"]
+    assert "Swarm" in json.dumps(into["GroupId"])
+
+
+def test_an_environment_of_an_earlier_release_learns_where_its_tunnel_is(
+    prod_assembly: Path,
+) -> None:
+    """A change set with nothing but a new output has no changes, and is not carried out."""
+    assert {"TunnelSubnet", "TunnelGroup"} <= template(prod_assembly, "Tunnel")["Outputs"].keys()
+
+
+def test_who_may_look_can_do_what_the_command_does_and_no_more(prod_assembly: Path) -> None:
+    policy = one(prod_assembly, "AWS::IAM::ManagedPolicy", ManagedPolicyName="ic-prod-screens")
+    rights = policy["Properties"]["PolicyDocument"]["Statement"]
+    actions = {action for it in rights for action in listed(it["Action"])}
+
+    # Beside its own calls: the stack is asked where the tunnel is, and a table's key is used for its reader.
+    beside = {"cloudformation:DescribeStacks", "iam:PassRole", "kms:Decrypt"}
+    assert actions == needed_actions(["infra/screens"]) | beside
+    assert "*" not in [resource for it in rights for resource in listed(it["Resource"])]
+    # Nobody has it unasked, and who has it enters no task of the swarm.
+    assert not {"Users", "Groups", "Roles"} & policy["Properties"].keys()
+    assert "ic-prod-swarm" not in json.dumps(rights)
+    [table] = [it for it in rights if it["Action"] == "dynamodb:GetItem"]
+    assert HEARTBEAT_KEY in json.dumps(table["Condition"])
+
+
+def test_the_engine_is_told_who_commands_and_where_to_let_him_in(prod_assembly: Path) -> None:
+    task = one(prod_assembly, "AWS::ECS::TaskDefinition", Family="ic-prod-engine")["Properties"]
+    words = task["ContainerDefinitions"][0]["Command"]
+
+    assert words[words.index("--let-in") + 1] == f"0.0.0.0:{STREAM_PORT}"
+    assert words[words.index("--operator") + 1] == f"ana={OPERATORS['ana']}"
+    assert not [
+        it
+        for it in resources(prod_assembly, "AWS::ECS::Service")
+        if "LoadBalancers" in it["Properties"]
+    ]
