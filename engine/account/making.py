@@ -148,13 +148,20 @@ def approved_in(timeline: Iterable[TimelineEntry]) -> str:
 
 
 def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
-    """Who let automation go on before the swarm last acted; empty for nobody."""
+    """Who ended a freeze before the swarm last acted; empty for nobody.
+
+    A thaw may be given where nothing is frozen. Of a freeze that is older than the incident, only the
+    decision tells that comes in the very entry of the thaw.
+    """
     found = newest = ""
+    is_frozen, thaw = False, None
     for it in timeline:
-        if it.kind == "thawed":
-            newest = newest or it.who
-        elif it.kind == "frozen":
-            newest = ""
+        if it.kind == "frozen":
+            is_frozen = True
+        elif it.kind == "thawed":
+            newest, is_frozen, thaw = it.who if is_frozen else newest, False, it
+        elif it.kind == "decided" and thaw and thaw.sequence_number == it.sequence_number:
+            newest = thaw.who
         elif it.kind == "acted":
             found = newest
     return found

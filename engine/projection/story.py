@@ -77,7 +77,6 @@ class Story:
         """
         self._council = council
         self._most = most
-        self._may_be_frozen = bool(council.frozen)
         self.resources = resources
         """What the settings bind services to now."""
         self._epochs = (
@@ -116,7 +115,6 @@ class Story:
         self._proven = proven
         for happening in happenings:
             self._tell(happening, received_ms)
-        self._may_be_frozen = bool(self._council.frozen)
 
     def timeline(self, key: IncidentKey) -> tuple[TimelineEntry, ...]:
         """What happened in an incident, oldest first."""
@@ -151,7 +149,6 @@ class Story:
         self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
         for name, part in zip(_KEPT, parts, strict=True):
             setattr(self, name, part)
-        self._may_be_frozen = True  # The council goes on after us; the next entry tells.
         told = {
             row: Event(Lane.TIMELINE, key, timeline=row)
             for key, timeline in self._timelines.items()
@@ -173,10 +170,6 @@ class Story:
         outcome, concerned = self._meaning(happening, key)
         row = TimelineEntry(at_ms, happening.sequence_number, kind, who, text, outcome, concerned)
         everywhere = key is None and happening.kind in _EVERYWHERE
-        if happening.kind in ("frozen", "thawed"):
-            # A thaw where nothing was frozen concerns no incident.
-            everywhere = self._may_be_frozen or happening.kind == "frozen"
-            self._may_be_frozen = happening.kind == "frozen"
         for timeline in self._where(key, everywhere=everywhere):
             timeline.append(row)
         self.news.append(Event(Lane.TIMELINE, key or "", timeline=row))
