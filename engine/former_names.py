@@ -109,6 +109,7 @@ MOVED = {
     "engine.consensus.simulate": "lab.simulator",
     "engine.council.bounds": "engine.council.operation_sizes",
     "engine.council.deciding": "engine.council.vote_and_approval",
+    "engine.council.earned_trust": "engine.council.first_repair_asks",
     "engine.detection.live_watch": "engine.detection.live_detector",
     "engine.detection.outcry": "engine.detection.log_surges",
     "engine.detection.watch": "engine.detection.detector",
