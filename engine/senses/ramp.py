@@ -63,9 +63,8 @@ class Ramps:
         place = self._count
         self._values[place] = value
         newest = self._values[max(0, place - 3) : place + 1]
-        self._smooth[place] = np.add.reduce(newest) / len(
-            newest
-        )  # ``mean`` takes four times as long.
+        # The same as ``mean``, whose checks cost more than a sum of four.
+        self._smooth[place] = np.add.reduce(newest) / len(newest)
         self._sums[:, place + 1] = self._sums[:, place] + (value, value * place, value * value)
         self._count += 1
 
