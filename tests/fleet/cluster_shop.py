@@ -139,7 +139,8 @@ class ClusterShop:
         while pods := going():
             assert not patience.is_over(), pods
             for it in pods:
-                if not any("running" in one["state"] for one in it["status"]["containerStatuses"]):
+                containers = it["status"].get("containerStatuses", ())
+                if not any("running" in one["state"] for one in containers):
                     name = it["metadata"]["name"]
                     self.kubectl("delete", "pod", name, "--force", "--ignore-not-found")
             time.sleep(1)
