@@ -1,6 +1,10 @@
 # Everything here works on a fresh clone with Python 3.11+ and make; the second call of any target installs nothing.
 
-PYTHON ?= python3
+# pyenv builds Python without its optimisations. If python3 is such a build, the system's own of the same version is
+# taken where there is one: it needs a fifth less processor time. `make PYTHON=python3` insists.
+PYTHON ?= $(shell quicker=$$(python3 -c 'import sysconfig as it; \
+	"--enable-optimizations" in (it.get_config_var("CONFIG_ARGS") or "") or print("/usr/bin/python" + it.get_python_version())'); \
+	test -n "$$quicker" && $$quicker -c 'import ensurepip' 2>/dev/null && echo $$quicker || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 SOURCE := engine controlroom chaos infra lab main.py incident_commander.py
@@ -169,7 +173,7 @@ venv: $(EVERYTHING)
 $(VENV)/.made:
 	@$(PYTHON) -c 'import sys; sys.exit(None if (3, 11) <= sys.version_info < (3, 15) else \
 		"Python 3.11 to 3.14 is needed, this is %d.%d: make PYTHON=python3.11" % sys.version_info[:2])'
-	@echo "making $(VENV)"
+	@echo "making $(VENV) with $(PYTHON)"
 	@$(PYTHON) -m venv $(VENV)
 	@$(PIP) --requirement requirements/uv.txt
 	@touch $@
