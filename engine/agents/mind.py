@@ -28,7 +28,7 @@ from engine.agents.opening import (
 )
 from engine.agents.own_questions import has_yet_to_look, said_ill, suspects_of
 from engine.agents.past_attempts import had_gone, replaced, spent, turned_away_ms
-from engine.agents.patience import deadlines, suited
+from engine.agents.patience import PAST_THE_END_MS, deadlines, suited
 from engine.agents.resource_kinds import known_evidence, known_hypotheses
 from engine.agents.scope import causes_of, suspects
 from engine.agents.sources import named_by, sources_of, unsettled
@@ -185,8 +185,10 @@ class Mind:
             case IncidentStatus.PROPOSED | IncidentStatus.AWAITING_APPROVAL:
                 yield from self._assess_all(incident, now)
                 yield from self._find_outdated(incident, now)
+                yield from self._renew(incident, now)
             case IncidentStatus.DECIDED:
                 yield from self._certify(incident, now)
+                yield from self._renew(incident, now)
             case IncidentStatus.ACTED:
                 yield from self._judge_worse(incident, now)
             case _:
@@ -379,6 +381,22 @@ class Mind:
             if is_live and self._once("outdated", incident.key, proposal.digest.hex()):
                 yield Outdated(incident.key, proposal.digest)
 
+    def _renew(self, incident: Incident, now: Now) -> Iterator[Operation]:
+        """Have a plan made anew that ends after a freeze took of its time: nobody failed, so no attempt is used up."""
+        live = incident.attempt.live
+        if live is None or self._council.law.fold < Outdated.SINCE:
+            return
+        # Who has started since the freeze knows of it only by a plan that came to him too late.
+        came_late = self._stopwatch.entered(incident, now).unix_ms >= live.plan.not_after_ms
+        if self._council.frozen or came_late:
+            self._stopwatch.hold_up(incident, now)
+        is_over = now.unix_ms >= live.plan.not_after_ms + PAST_THE_END_MS
+        # One that is only proposed rests until the thaw, however long that takes.
+        is_due = is_over and incident.status is not IncidentStatus.PROPOSED
+        is_renewed = is_due and self._stopwatch.was_held_up(incident)
+        if is_renewed and self._once("outdated", incident.key, live.digest.hex()):
+            yield Outdated(incident.key, live.digest)
+
     def _certify(self, incident: Incident, now: Now) -> Iterator[Operation]:
         attempt = incident.attempt
         body, chosen = attempt.body, attempt.live
@@ -439,11 +457,17 @@ class Mind:
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
         is_for_people = self._is_for_people(incident, now)
         lag_ms = self._window.lag_ms(causes_of(incident)) + turned_away_ms(attempt)
-        awaited = deadlines(incident, self._council.rules.patience, entered_ms)
+        patience = self._council.rules.patience
+        awaited = deadlines(incident, patience, entered_ms)
         status_age_ms = self._window.status_age_ms(now.unix_ms)
         is_blind = status_age_ms is not None and status_age_ms > STALE_MS
         for step, after_ms in suited(
-            awaited, incident, is_for_people=is_for_people, lag_ms=lag_ms, is_blind=is_blind
+            awaited,
+            incident,
+            is_for_people=is_for_people,
+            lag_ms=lag_ms,
+            is_blind=is_blind,
+            renewal_ms=patience.certify_ms if self._stopwatch.was_held_up(incident) else 0,
         ):
             voices = attempt.elapsed.get(step, ())
             if waited_ms < after_ms or self.agent in voices:

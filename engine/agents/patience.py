@@ -39,10 +39,7 @@ def deadlines(incident: Incident, patience: Patience, entered_ms: int) -> list[t
         case IncidentStatus.DECIDED:
             # One liar can keep the last signature of a certificate back until it suits him:
             # before another attempt may begin, this one must be over for the actuator too.
-            left_ms = to_end_ms(incident, entered_ms)
-            # Nobody signs a plan that has lapsed before it was decided, as during a long freeze.
-            has_lapsed = left_ms == PAST_THE_END_MS
-            return [(Step.CERTIFY, left_ms if has_lapsed else max(patience.certify_ms, left_ms))]
+            return [(Step.CERTIFY, max(patience.certify_ms, to_end_ms(incident, entered_ms)))]
         case IncidentStatus.CERTIFIED:
             # The actuator refuses after not_after; only then may the council go on without it.
             return [(Step.ACT, to_end_ms(incident, entered_ms))]
@@ -61,17 +58,21 @@ def suited(
     is_for_people: bool,
     lag_ms: int,
     is_blind: bool = False,
+    renewal_ms: int = 0,
 ) -> list[tuple[Step, int]]:
     """The steps that are ``awaited``, with the time that this very incident needs for them.
 
     What only people can mend waits for no plan. ``lag_ms`` is by how much later a recovery shows: where
     telemetry comes late, or requests are turned away on purpose first. Who ``is_blind`` gives a plan its whole
-    time: one may be found as soon as he sees again.
+    time: one may be found as soon as he sees again. ``renewal_ms`` lets a plan that was held up be made anew
+    before its end counts against anybody.
     """
     found: list[tuple[Step, int]] = []
     for step, after_ms in awaited:
         if step is Step.RECOVER:
             found.append((step, after_ms + lag_ms))
+        elif step in (Step.APPROVE, Step.CERTIFY):
+            found.append((step, after_ms + renewal_ms))
         elif step is Step.PLAN and is_for_people:
             found.append((step, 0))
         elif step is Step.PLAN and not is_blind and _nobody_knew(incident):

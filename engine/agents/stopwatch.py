@@ -11,6 +11,8 @@ _LET_IN = "let in"
 """Since when an attempt that had requests turned away does so no more, beside the statuses of its incident."""
 _COMES_BACK = "comes back"
 """Since when it has waited for its suspect to come back by itself."""
+_HELD_UP = "held up"
+"""Since when the plans of an attempt have been losing their time by nobody's fault."""
 
 
 class Now(msgspec.Struct, frozen=True):
@@ -71,6 +73,14 @@ class Stopwatch:
     def awaited(self, incident: Incident, now: Now) -> Now:
         """When its suspect was first seen to come back by itself, in any attempt; ``now`` where that is news."""
         return self._since.setdefault((incident.key, 0, _COMES_BACK), now)
+
+    def hold_up(self, incident: Incident, now: Now) -> None:
+        """Note that the plans of its attempt lose time in which nobody can decide on them."""
+        self._since.setdefault((incident.key, incident.attempt.number, _HELD_UP), now)
+
+    def was_held_up(self, incident: Incident) -> bool:
+        """Whether that was noted of the attempt under way."""
+        return (incident.key, incident.attempt.number, _HELD_UP) in self._since
 
     def begin_anew(self, incident: Incident, now: Now) -> None:
         """Count from ``now`` how long it is where it is."""

@@ -58,7 +58,7 @@ def proposed(docket: Docket, operation: Proposed) -> None:
 
 
 def outdated(docket: Docket, operation: Outdated) -> None:
-    """Count one agent that sees a plan's run gone; with f+1 of them a new plan is made at once."""
+    """Count one agent that sees a plan out of date; with f+1 of them a new plan is made at once."""
     incident = docket.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None or proposal.refused or incident.status not in _UNDONE:
@@ -77,7 +77,7 @@ def outdated(docket: Docket, operation: Outdated) -> None:
     case.outdated.clear()
     if any(not other.refused for other in incident.attempt.proposals.values()):
         return  # Another plan of this attempt may still be carried.
-    why = "what the plan would act on is gone"
+    why = "the plan is out of date"
     if case.renewed >= MAX_RENEWED:
         next_attempt(docket, incident, why)
         return

@@ -208,7 +208,7 @@ class Case(msgspec.Struct):
     eased: dict[int, set[AuthorId]] = {}
     """By attempt, who saw the trouble going before anything was done."""
     outdated: dict[Digest, set[AuthorId]] = {}
-    """By proposal, who sees that what it would act on is gone."""
+    """By proposal, who sees that it is out of date."""
     renewed: int = 0
     """Attempts that ended for that reason: nothing was tried in them."""
 

@@ -212,7 +212,7 @@ class Eased(Grown, frozen=True, tag="eased"):
 
 
 class Outdated(Grown, frozen=True, tag="outdated"):
-    """An agent sees that what a plan would act on is not there any more as the plan names it."""
+    """An agent sees that what a plan would act on is gone, or that a freeze has outlasted the plan."""
 
     SINCE = 3
     incident: IncidentKey

@@ -153,14 +153,7 @@ def test_gives_a_decision_up_only_when_its_certificate_is_over_for_everybody() -
 
     for now_ms in (IN_TIME_MS, NOT_AFTER_MS, NOT_AFTER_MS + 999):
         assert mind.step(at(now_ms)) == []
-    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Elapsed(CHECKOUT, 1, Step.CERTIFY)]
-
-
-def test_waits_for_no_signatures_to_a_plan_that_had_lapsed_when_it_was_decided() -> None:
-    mind, late_ms = mind_of(decided()), NOT_AFTER_MS + 60_000
-
-    assert mind.step(at(late_ms)) == []
-    assert mind.step(at(late_ms + 1_000)) == [Elapsed(CHECKOUT, 1, Step.CERTIFY)]
+    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Outdated(CHECKOUT, court.proposal.digest)]
 
 
 # --- judging --------------------------------------------------------------------------------------

@@ -1,0 +1,93 @@
+"""A plan that a freeze outlasts is made anew: nobody failed, so nobody is blamed and no attempt is used up."""
+
+import pytest
+
+from engine.agents.mind import Mind
+from engine.cluster.policy import Automation, Limits, Rules
+from engine.council import IncidentStatus
+from engine.vocabulary import Elapsed, Frozen, Outdated, Policy, Thawed
+from tests.court import AGENTS, CHECKOUT, NOT_AFTER_MS, OPERATOR, Court, restart
+from tests.unit.agents.test_mind import IN_TIME_MS, at, mind_of
+
+LATE_MS = NOT_AFTER_MS + 3_600_000
+
+
+class Waiting:
+    """A council that has a single attempt, and its five agents, who speak of time alone."""
+
+    def __init__(self, policy: Policy, *, frozen: bool) -> None:
+        automation = Automation(policy, policy, policy)
+        self.court = Court(Rules(automation=automation, limits=Limits(attempts=1)))
+        self.court.open()
+        if frozen:
+            self.freeze()
+        self.court.propose(restart())
+        self.court.accept(*AGENTS)
+        self.incident = self.court.council.incidents[CHECKOUT]
+        self.minds: dict[str, Mind] = {}
+        self.start_agents()
+        self.live(IN_TIME_MS)
+
+    def start_agents(self) -> None:
+        self.minds = {it: mind_of(self.court, it) for it in AGENTS}
+
+    def freeze(self) -> None:
+        self.court.say(OPERATOR, Frozen(self.court.command()))
+
+    def thaw(self) -> None:
+        self.court.say(OPERATOR, Thawed(self.court.command()))
+
+    def live(self, from_ms: int, seconds: int = 1) -> None:
+        for now_ms in range(from_ms, from_ms + 1_000 * seconds, 1_000):
+            said = [(who, it) for who, mind in self.minds.items() for it in mind.step(at(now_ms))]
+            for who, it in said:
+                if isinstance(it, Elapsed | Outdated) and len(self.incident.attempts) == 1:
+                    self.court.say(who, it)
+
+    @property
+    def is_planned_anew(self) -> bool:
+        return (self.incident.status, len(self.incident.attempts)) == (IncidentStatus.OPEN, 2)
+
+
+@pytest.mark.parametrize("restarted", [False, True])
+@pytest.mark.parametrize("policy", [Policy.ASK, Policy.AUTO])
+def test_at_the_thaw_it_is_planned_anew_at_once(policy: Policy, restarted: bool) -> None:
+    swarm = Waiting(policy, frozen=True)
+    swarm.live(LATE_MS - 20_000, 20)
+    assert (swarm.incident.status, len(swarm.incident.attempts)) == (IncidentStatus.PROPOSED, 1)
+
+    swarm.thaw()
+    if restarted:
+        swarm.start_agents()
+    swarm.live(LATE_MS)
+
+    assert swarm.is_planned_anew
+
+
+def test_who_was_asked_only_in_its_last_seconds_is_asked_again() -> None:
+    swarm = Waiting(Policy.ASK, frozen=True)
+    swarm.thaw()
+    swarm.live(NOT_AFTER_MS - 3_000, 3)
+    assert swarm.incident.status is IncidentStatus.AWAITING_APPROVAL
+
+    swarm.live(NOT_AFTER_MS, 2)
+
+    assert swarm.is_planned_anew
+
+
+def test_a_yes_that_the_freeze_held_back_is_not_called_missing() -> None:
+    swarm = Waiting(Policy.ASK, frozen=False)
+    swarm.freeze()
+    swarm.court.approve()
+
+    swarm.live(NOT_AFTER_MS, 20)
+
+    assert swarm.is_planned_anew
+
+
+def test_without_a_freeze_a_plan_that_nobody_approves_is_left_to_people() -> None:
+    swarm = Waiting(Policy.ASK, frozen=False)
+
+    swarm.live(NOT_AFTER_MS, 2)
+
+    assert swarm.incident.status is IncidentStatus.HANDED_OVER
