@@ -97,6 +97,8 @@ def _service_row(
     ]
     together = _sum(into)
     health, note = _health(spec.name, status, window, now_ms)
+    if health is not Health.BROKEN and window.alerts(spec.name):
+        health, note = Health.WARN, "an alert fires"
     told = not window.awaits_all and together.attempts > 0
     work = _at_work(spec.name, window, now_ms)
     if not work and (health is not Health.UNKNOWN or told):
@@ -136,9 +138,7 @@ def _is_unheard(name: str, window: SlidingWindow, now_ms: int) -> bool:
 def _health(
     name: str, status: ServiceStatus | None, window: SlidingWindow, now_ms: int
 ) -> tuple[Health, str]:
-    """What alerts, the orchestrator and the service itself say, before requests are counted."""
-    if window.alerts(name):
-        return Health.WARN, "an alert fires"
+    """What the orchestrator and the service itself say, before requests are counted."""
     answers = window.answers(name, now_ms - SPAN_MS, now_ms)[-2:]
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
         if window.awaits_all or not answers:
@@ -161,7 +161,10 @@ def _health(
     is_same = len(answers) == 2 and answers[0] is answers[1]
     problem = _PROBLEMS.get(answers[0]) if is_same else None
     if window.is_halted(name, now_ms):
-        return problem[0] if problem else Health.WARN, "a signal has stopped it"
+        # Its workers may go on without it; but beside the signal one bad answer is enough.
+        bad = window.bad_answers(name, 0, now_ms)
+        last = _PROBLEMS.get(bad[0]) if bad else None
+        return last[0] if last else Health.WARN, "a signal has stopped it"
     if problem:
         return problem
     if status is not None and _has_ended_well(status):

@@ -67,7 +67,7 @@ def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
 
 
 @pytest.mark.parametrize(
-    ("answers", "health"), [((), Health.WARN), ((HealthAnswer.SILENT,) * 2, Health.BROKEN)]
+    ("answers", "health"), [((), Health.WARN), ((HealthAnswer.SILENT,), Health.BROKEN)]
 )
 def test_whom_a_signal_has_stopped_is_not_called_well(
     answers: tuple[HealthAnswer, ...], health: Health
@@ -194,6 +194,16 @@ def test_calls_and_alerts_tell_of_a_service_whose_status_nobody_gives() -> None:
     assert (rows["payments"].health, rows["payments"].errors) == (Health.BROKEN, 0.5)
     assert rows["orders"].health is Health.OK
     assert (rows["cart"].health, rows["cart"].note) == (Health.WARN, "an alert fires")
+
+
+def test_an_alert_makes_a_dead_service_no_better() -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window.add(StatusSeen(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
+    window.add(AlertSeen(NOW_MS, "orders", "a", firing=True))
+
+    row = Projection(Court().council, window).state(NOW_MS + 500).services["orders"]
+
+    assert (row.health, row.note) == (Health.BROKEN, "is gone")
 
 
 def test_a_plan_that_waits_for_approval_shows_the_very_command() -> None:
