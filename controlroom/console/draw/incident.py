@@ -285,7 +285,9 @@ def _at_rest(state: ScreenState, width: int) -> list[Line]:
 
 
 def _ask(incident: IncidentRow, at_ms: int, width: int) -> list[Line]:
-    left = span_of_time(incident.not_after_ms - at_ms)
+    left_ms = incident.not_after_ms - at_ms
+    # "13:20 min left" would be read as a time of day.
+    left = f"{left_ms // 60_000} min" if left_ms >= 120_000 else f"{max(0, left_ms) // 1_000} s"
     text = f"▲ YOUR APPROVAL IS NEEDED  a approves, r refuses, {left} left"
     return [Line("plan", (Span(part, Role.WARN),)) for part in wrapped(text, width)]
 
