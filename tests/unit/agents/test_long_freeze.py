@@ -2,7 +2,6 @@
 
 import pytest
 
-from engine.agents.mind import Mind
 from engine.cluster.policy import Automation, Limits, Rules
 from engine.council import IncidentStatus
 from engine.vocabulary import Elapsed, Frozen, Outdated, Policy, Thawed
@@ -24,7 +23,6 @@ class Waiting:
         self.court.propose(restart())
         self.court.accept(*AGENTS)
         self.incident = self.court.council.incidents[CHECKOUT]
-        self.minds: dict[str, Mind] = {}
         self.start_agents()
         self.live(IN_TIME_MS)
 
