@@ -123,6 +123,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="each condition within them, too: some four times as many",
     )
+    worth.add_argument(
+        "--quick",
+        action="store_true",
+        help="end each trial with the first case that gets worse: whether it is needed, not how much",
+    )
 
 
 def _count(text: str) -> int:

@@ -63,7 +63,7 @@ def run(args: argparse.Namespace) -> int:
     wanted = [it for it in wanted if args.only is None or args.only in it.name]
     if not wanted:
         raise CommandError(f"--only {args.only}: no part has that in its name")
-    of = _digest(folder)
+    of = _digest(folder) + (" quick" if args.quick else "")
     try:
         there = [*results.kept(kept, of)]
         known = {it.name: it.usual for it in there if isinstance(it, Known)}
@@ -75,7 +75,7 @@ def run(args: argparse.Namespace) -> int:
         with kept.open("ab") as file:
             if file.tell():
                 file.write(b"\n")  # The last line may have been cut off.
-            is_whole = _try_all(_Round(folder, of, names, left), known, done, file)
+            is_whole = _try_all(_Round(folder, of, names, left, args.quick), known, done, file)
     except Malformed as error:
         raise CommandError(str(error)) from None
     except OSError as error:
@@ -95,6 +95,7 @@ class _Round(NamedTuple):
     of: str
     names: Sequence[str]
     left: Sequence[Part]
+    is_quick: bool
 
 
 def _try_all(
@@ -110,9 +111,11 @@ def _try_all(
                 f"{name}: {sum(usually.right.values()):.0f} of {len(usually.right)} right as it is",
                 flush=True,
             )
-        jobs = (_Job(what.folder, it, _touched(it, known)) for it in what.left)
+        in_order = {name: known[name] for name in what.names}
+        jobs = (_Job(what.folder, it, _touched(it, in_order)) for it in what.left)
+        trial = partial(_try, what.of, is_quick=what.is_quick)
         began_s = told_s = time.monotonic()
-        for count, found in enumerate(spread(partial(_try, what.of), jobs, fresh=True), start=1):
+        for count, found in enumerate(spread(trial, jobs, fresh=True), start=1):
             done[found.part] = found
             _keep(found, file)
             now_s = time.monotonic()
@@ -145,12 +148,11 @@ def _answer(job: _Job) -> tuple[str, Usual]:
     return name, usual(_collections(job.recordings)[name])
 
 
-def _try(of: str, job: _Job) -> Found:
+def _try(of: str, job: _Job, *, is_quick: bool) -> Found:
     assert job.part is not None
     cases = _collections(job.recordings)
-    return Found(
-        of, job.part, tried(job.part, {it: (cases[it], on) for it, on in job.collections.items()})
-    )
+    asked = {it: (cases[it], on) for it, on in job.collections.items()}
+    return Found(of, job.part, tried(job.part, asked, is_quick=is_quick))
 
 
 @lru_cache(maxsize=1)

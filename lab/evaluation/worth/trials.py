@@ -66,14 +66,25 @@ def usual(cases: Cases) -> Usual:
 
 
 def tried(
-    part: Part, collections: Mapping[str, tuple[Cases, Mapping[str, float]]]
+    part: Part,
+    collections: Mapping[str, tuple[Cases, Mapping[str, float]]],
+    *,
+    is_quick: bool = False,
 ) -> dict[str, Change]:
-    """What the lack of ``part`` does to collections, each given with the cases to try and how right they are."""
+    """What the lack of ``part`` does to collections, each given with the cases to try and how right they are.
+
+    A trial that ``is_quick`` ends with the first case that gets worse.
+    """
+    found: dict[str, Change] = {}
     with without(part):
-        return {name: _change(cases, known) for name, (cases, known) in collections.items()}
+        for name, (cases, known) in collections.items():
+            found[name] = change = _change(cases, known, is_quick=is_quick)
+            if is_quick and (change.worse or change.breaks):
+                break
+    return found
 
 
-def _change(cases: Cases, known: Mapping[str, float]) -> Change:
+def _change(cases: Cases, known: Mapping[str, float], *, is_quick: bool) -> Change:
     worse = better = 0.0
     try:
         for name, answer in cases():
@@ -81,6 +92,8 @@ def _change(cases: Cases, known: Mapping[str, float]) -> Change:
                 change = answer() - known[name]
                 worse += max(0.0, -change)
                 better += max(0.0, change)
+            if is_quick and round(worse, 2):
+                break
     except Exception as error:  # Who lacks a part may fail in any way.
         return Change(breaks=f"{type(error).__name__}: {error}"[:MOST_WORDS])
     return Change(round(worse, 2), round(better, 2))

@@ -64,6 +64,13 @@ def test_a_part_is_worth_what_is_answered_worse_without_it(name: str, change: Ch
     assert lack_of(name) == change
 
 
+def test_a_quick_trial_ends_with_the_first_case_that_gets_worse() -> None:
+    twice = dict.fromkeys(("lines", "more"), (cases, usual(cases).right))
+
+    assert tried(PARTS["cause_of"], twice, is_quick=True) == {"lines": Change(worse=1)}
+    assert [*tried(PARTS["CAUSES['melted']"], twice, is_quick=True)] == ["lines", "more"]
+
+
 def test_what_gets_better_is_told_too() -> None:
     touched = usual(cases).touched_by(PARTS["is_over"])
     wrong = dict.fromkeys(touched, 0.0)
@@ -168,8 +175,8 @@ def test_recordings_are_cases_that_are_answered_right(
 
 
 def arguments(tmp_path: Path, **given: object) -> argparse.Namespace:
-    usually = {"json": tmp_path / "worth.jsonl", "recordings": None, "only": None, "fine": False}
-    return argparse.Namespace(**usually | given)
+    usually = {"json": tmp_path / "worth.jsonl", "recordings": None, "only": None}
+    return argparse.Namespace(**usually | {"fine": False, "quick": False} | given)
 
 
 @pytest.fixture
