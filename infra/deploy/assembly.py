@@ -212,8 +212,7 @@ def fetch_good(s3: AwsClient, bucket: str, prefix: str, good: GoodRecord, folder
             if len(data) > MAX_ARCHIVE_BYTES:
                 raise Malformed(f"{where}: unpacked longer than {MAX_ARCHIVE_BYTES} bytes")
             with tarfile.open(fileobj=io.BytesIO(data), mode="r:") as tar:
-                # Python's own filter: nothing outside the folder, no devices, no links out of it.
-                tar.extractall(scratch, filter="data")
+                _unpack(tar, scratch)
         except (
             ClientError,
             BotoCoreError,
@@ -226,3 +225,18 @@ def fetch_good(s3: AwsClient, bucket: str, prefix: str, good: GoodRecord, folder
         found = digest_of_folder(scratch)
         if found != good.assembly:
             raise Malformed(f"{where}: its digest is {found[:12]}, not {good.assembly[:12]}")
+
+
+def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
+    """Nothing outside ``folder``, no devices, no links out of it."""
+    if hasattr(tarfile, "data_filter"):
+        tar.extractall(folder, filter="data")
+        return
+    # Debian 12 has a Python from before that filter.
+    for member in tar:
+        name = Path(member.name)
+        if name.is_absolute() or ".." in name.parts or not (member.isfile() or member.isdir()):
+            raise tarfile.TarError(f"{member.name!r} is no file or folder within the assembly")
+        tar.extract(member, folder, set_attrs=False)
+        if member.isfile():
+            (folder / name).chmod(0o600 | member.mode & 0o755)

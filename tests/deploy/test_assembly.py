@@ -1,7 +1,9 @@
 """An assembly: its digest, its stacks in order, and what is refused as none; and the source's id."""
 
+import io
 import json
 import subprocess
+import tarfile
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +12,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.codec import Malformed
-from infra.deploy.assembly import build_of, digest_of_folder, stacks_of, template_of
+from infra.deploy.assembly import (
+    GoodRecord,
+    build_of,
+    digest_of_folder,
+    fetch_good,
+    send_good,
+    stacks_of,
+    template_of,
+)
 from infra.deploy.health.pace import compared
 from infra.deploy.health.suite import Unwell
 from infra.deploy.run import Verdict
@@ -85,6 +95,44 @@ def test_the_digest_is_over_all_files_but_what_the_cdk_leaves_behind(tmp_path: P
     (two / "more").write_text("")
     assert digest_of_folder(one) != digest_of_folder(two)
     assert template_of(stacks_of(one)[0]) == queue("q")
+
+
+class Bucket(dict[str, bytes]):
+    def put_object(self, **asked: Any) -> None:
+        self[asked["Key"]] = asked["Body"]
+
+    def get_object(self, **asked: Any) -> dict[str, io.BytesIO]:
+        return {"Body": io.BytesIO(self[asked["Key"]])}
+
+
+def test_the_last_good_one_comes_back_from_the_account_as_it_was(tmp_path: Path) -> None:
+    script = tmp_path / "sent" / "asset.1" / "start"
+    script.parent.mkdir(parents=True)
+    script.write_text("#!/bin/sh")
+    script.chmod(0o755)
+    bucket, good = Bucket(), GoodRecord(1, digest_of_folder(tmp_path / "sent"), "b", 0)
+    send_good(bucket, "cdk", "prod", tmp_path / "sent", good)
+
+    fetch_good(bucket, "cdk", "prod", good, tmp_path / "back")
+
+    back = tmp_path / "back" / "asset.1" / "start"
+    assert (back.read_text(), back.stat().st_mode) == ("#!/bin/sh", script.stat().st_mode)
+
+
+@pytest.mark.parametrize(("name", "link"), [("../beside", ""), ("link", "../beside")])
+def test_what_the_account_keeps_reaches_no_other_folder(
+    tmp_path: Path, name: str, link: str
+) -> None:
+    member, packed = tarfile.TarInfo(name), io.BytesIO()
+    member.type, member.linkname = tarfile.SYMTYPE if link else tarfile.REGTYPE, link
+    with tarfile.open(fileobj=packed, mode="w:gz") as tar:
+        tar.addfile(member)
+    bucket = Bucket({"prod/a.tar.gz": packed.getvalue()})
+
+    with pytest.raises(Malformed, match=f"s3://cdk/prod/a.tar.gz: '{name}'"):
+        fetch_good(bucket, "cdk", "prod", GoodRecord(1, "a", "b", 0), tmp_path / "back")
+
+    assert not any(tmp_path.iterdir())
 
 
 def test_an_assembly_says_which_build_will_answer(tmp_path: Path) -> None:

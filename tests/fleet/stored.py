@@ -25,7 +25,11 @@ def unpacked(archive: Path, folder: Path) -> Path:
     Its bus gets a port of its own: on a common one, two copies would be one cluster with every key twice.
     """
     with tarfile.open(archive) as stored:
-        stored.extractall(folder, filter="data")
+        # Debian 12's Python has no filters; without one, root would hand the files to their former owner.
+        for member in stored:
+            member.uid, member.gid, member.uname, member.gname = os.getuid(), os.getgid(), "", ""
+        stored.extraction_filter = lambda member, _: member
+        stored.extractall(folder)
     found = next(folder.iterdir())
     for credential in found.glob("run/bus/*.json"):
         credential.unlink()
