@@ -208,9 +208,9 @@ def installer(remedy: str) -> list[str]:
     if uv is not None:
         return [uv, "pip", "install", "--python", sys.executable]
     bundled = importlib.util.find_spec("ensurepip")
-    wheels = (
-        Path(bundled.origin).parent.glob("_bundled/pip-*.whl") if bundled and bundled.origin else ()
-    )
-    for wheel in wheels:
+    own = Path(bundled.origin).with_name("_bundled") if bundled and bundled.origin else None
+    # Debian and Fedora keep it elsewhere.
+    folder = sysconfig.get_config_var("WHEEL_PKG_DIR") or own
+    for wheel in Path(folder).glob("pip-*.whl") if folder else ():
         return [sys.executable, str(wheel / "pip"), "install"]
     raise CommandError(f"there is neither pip nor uv here to install it: {remedy}")
