@@ -121,7 +121,8 @@ def test_a_long_ledger_takes_no_more_memory_than_a_short_one(
         tracemalloc.stop()
         return most
 
-    assert peak(1_600) < 1.5 * peak(800)
+    # A fifth of what the further entries hold: other threads' memory is counted too.
+    assert peak(1_600) - peak(800) < 800 * 4_000 / 5
 
 
 ENDLESS = """
