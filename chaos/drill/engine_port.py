@@ -86,8 +86,8 @@ class Drills:
         assert process.stdin is not None
         process.stdin.close()
         try:
-            async with asyncio.timeout(CLOSE_S):
-                await process.wait()
+            # In a task that is being cancelled, the ``asyncio.timeout`` of Debian 12's Python cancels instead.
+            await asyncio.wait_for(process.wait(), CLOSE_S)
         except TimeoutError:
             process.kill()
         await listening

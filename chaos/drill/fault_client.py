@@ -108,12 +108,15 @@ class Rehearsal:
             raise RehearsalFailed("the drill runner is gone") from None
 
     async def _wait_for(self, wanted: EventKind, within_s: float = ANSWER_WITHIN_S) -> Event:
+        # Faults are undone in cancelled tasks too, where the ``asyncio.timeout`` of Debian 12's Python cancels instead.
+        return await asyncio.wait_for(self._next(wanted), within_s)
+
+    async def _next(self, wanted: EventKind) -> Event:
         assert self._process.stdout is not None
-        async with asyncio.timeout(within_s):
-            while line := await self._process.stdout.readline():
-                event = msgspec.json.decode(line, type=Event)
-                if event.event is wanted:
-                    return event
-                if event.event is EventKind.FAILED:
-                    raise RehearsalFailed(event.reason)
+        while line := await self._process.stdout.readline():
+            event = msgspec.json.decode(line, type=Event)
+            if event.event is wanted:
+                return event
+            if event.event is EventKind.FAILED:
+                raise RehearsalFailed(event.reason)
         raise RehearsalFailed(f"the drill runner ended before it was {wanted}")

@@ -1,7 +1,12 @@
 """The engine's drills: what is offered, what is refused, and that a drill ends with its engine."""
 
+import asyncio
+import signal
 from pathlib import Path
 
+import pytest
+
+from chaos.drill import engine_port
 from chaos.drill.engine_port import FIRST, Drills
 from engine.paths import RunPaths
 from engine.stream.drilling import DrillOrder
@@ -53,3 +58,25 @@ async def test_one_drill_at_a_time_and_none_outlives_its_engine(tmp_path: Path) 
     after = drills.row
     assert not after.running
     assert after.last == "kill-payments: stopped before its end; the fault is out"
+
+
+async def test_one_that_hangs_is_killed_by_an_engine_that_is_being_cancelled(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine_port, "CLOSE_S", 0.1)
+    drills = Drills(run_at(tmp_path))
+    assert await drills.order(order("quiet")) == ""
+    drills._process.send_signal(signal.SIGSTOP)
+
+    async def engine() -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await drills.close()
+
+    running = asyncio.create_task(engine())
+    await asyncio.sleep(0)
+    running.cancel()
+    await asyncio.wait([running])
+
+    assert drills._process.returncode == -signal.SIGKILL
