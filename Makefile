@@ -1,10 +1,11 @@
 # Everything here works on a fresh clone with Python 3.11+ and make; the second call of any target installs nothing.
 
 # pyenv builds Python without its optimisations. If python3 is such a build, the system's own of the same version is
-# taken where there is one: it needs a fifth less processor time. `make PYTHON=python3` insists.
+# taken where there is one: it needs a fifth less processor time. `make clean venv PYTHON=python3` insists.
 PYTHON ?= $(shell quicker=$$(python3 -c 'import sysconfig as it; \
 	"--enable-optimizations" in (it.get_config_var("CONFIG_ARGS") or "") or print("/usr/bin/python" + it.get_python_version())'); \
-	test -n "$$quicker" && $$quicker -c 'import ensurepip' 2>/dev/null && echo $$quicker || echo python3)
+	test -n "$$quicker" && $$quicker -c 'import ensurepip, sys; sys.exit(sys.version_info.releaselevel != "final")' 2>/dev/null && \
+	echo $$quicker || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 SOURCE := engine controlroom chaos infra lab main.py incident_commander.py
