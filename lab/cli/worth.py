@@ -82,6 +82,8 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(f"{kept}: {error.strerror}; name another file with --json") from None
     told = [done[it] for it in wanted if it in done]
     print(f"\n{results.table(told)}\n\n{results.idle(told)}{results.summary(told)}")
+    if args.quick:
+        print("Each trial ended with the first case that got worse: more may.")
     if is_whole:
         return 0
     print(f"\nInterrupted: {len(wanted) - len(told)} are left. The same command goes on with them.")
