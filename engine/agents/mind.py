@@ -28,7 +28,7 @@ from engine.agents.opening import (
 )
 from engine.agents.own_questions import has_yet_to_look, said_ill, suspects_of
 from engine.agents.past_attempts import had_gone, replaced, spent, turned_away_ms
-from engine.agents.patience import PAST_THE_END_MS, deadlines, suited
+from engine.agents.patience import PAST_THE_END_MS, TO_ANSWER_MS, deadlines, suited
 from engine.agents.resource_kinds import known_evidence, known_hypotheses
 from engine.agents.scope import causes_of, suspects
 from engine.agents.sources import named_by, sources_of, unsettled
@@ -382,13 +382,14 @@ class Mind:
                 yield Outdated(incident.key, proposal.digest)
 
     def _renew(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """Have a plan made anew that ends after a freeze took of its time: nobody failed, so no attempt is used up."""
+        """Have a plan made anew whose last minutes a freeze has taken: nobody failed, so no attempt is used up."""
         live = incident.attempt.live
         if live is None or self._council.law.fold < Outdated.SINCE:
             return
         # Who has started since the freeze knows of it only by a plan that came to him too late.
         came_late = self._stopwatch.entered(incident, now).unix_ms >= live.plan.not_after_ms
-        if self._council.frozen or came_late:
+        is_short = live.plan.not_after_ms - now.unix_ms < TO_ANSWER_MS
+        if (self._council.frozen and is_short) or came_late:
             self._stopwatch.hold_up(incident, now)
         is_over = now.unix_ms >= live.plan.not_after_ms + PAST_THE_END_MS
         # One that is only proposed rests until the thaw, however long that takes.

@@ -10,6 +10,8 @@ HOPELESS_SHARE = 4
 """By this the patience for a plan is divided, once an attempt has passed without any."""
 PAST_THE_END_MS = 1_000
 """Beyond a plan's end, for clocks that differ: the actuator's may be behind ours."""
+TO_ANSWER_MS = 120_000
+"""Who has less than this left of a plan after a freeze was not asked in time."""
 
 
 def deadlines(incident: Incident, patience: Patience, entered_ms: int) -> list[tuple[Step, int]]:

@@ -18,6 +18,7 @@ from engine.vocabulary import (
     Digest,
     Entry,
     IncidentKey,
+    Outdated,
     Told,
 )
 
@@ -65,6 +66,8 @@ class Gathering:
         self.first, self.last = 0, 0
         self.approvals: dict[Digest, AuthorId] = {}
         """Who approved which plan."""
+        self.outdated: set[Digest] = set()
+        """Proposals that were dropped as out of date, and that nobody refused."""
         self.before: tuple[str, ...] = ()
         """Which other incidents were open when it began."""
         self.meanwhile: dict[str, None] = {}
@@ -117,6 +120,9 @@ class Gathering:
             self.closed_ms = at_ms
         elif isinstance(it.operation, Approved):
             self.approvals[it.operation.plan] = it.author
+        elif isinstance(it.operation, Outdated):
+            named = (one.proposals.get(it.operation.proposal) for one in incident.attempts)
+            self.outdated |= {one.digest for one in named if one is not None and one.refused}
         elif isinstance(it.operation, Acknowledged | Told):
             self._call(it.operation, it.author, at_ms)
 

@@ -309,7 +309,9 @@ def _try(gathered: Gathering, account: Account, attempt: Attempt, proposal: Prop
         certificate=certificate_digest(attempt.certificate.body).hex()
         if attempt.certificate is not None
         else "",
-        outcome=_outcome(account, attempt, proposal),
+        outcome="not done: it was out of date"
+        if proposal.digest in gathered.outdated
+        else _outcome(account, attempt, proposal),
     )
 
 

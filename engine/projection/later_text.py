@@ -116,7 +116,7 @@ def _describe_newest(operation: Newest) -> str:  # noqa: C901 -- one line an ope
         case Eased():
             return f"the trouble was going before anything was done (attempt {operation.attempt})"
         case Outdated():
-            return "the plan is out of date: what it would act on is gone, or its time passed while it was held up"
+            return "the plan is out of date: what it would act on is gone, or no time was left to decide on it"
         case Altered():
             values = f": {operation.old or '?'} → {operation.new}" if operation.new else ""
             by = f" by {operation.by}" if operation.by != "unknown" else ""

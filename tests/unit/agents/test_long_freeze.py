@@ -14,7 +14,7 @@ LATE_MS = NOT_AFTER_MS + 3_600_000
 class Waiting:
     """A council that has a single attempt, and its five agents, who speak of time alone."""
 
-    def __init__(self, policy: Policy, *, frozen: bool) -> None:
+    def __init__(self, policy: Policy, *, frozen: bool, from_ms: int = IN_TIME_MS) -> None:
         automation = Automation(policy, policy, policy)
         self.court = Court(Rules(automation=automation, limits=Limits(attempts=1)))
         self.court.open()
@@ -24,7 +24,7 @@ class Waiting:
         self.court.accept(*AGENTS)
         self.incident = self.court.council.incidents[CHECKOUT]
         self.start_agents()
-        self.live(IN_TIME_MS)
+        self.live(from_ms)
 
     def start_agents(self) -> None:
         self.minds = {it: mind_of(self.court, it) for it in AGENTS}
@@ -83,8 +83,11 @@ def test_a_yes_that_the_freeze_held_back_is_not_called_missing() -> None:
     assert swarm.is_planned_anew
 
 
-def test_without_a_freeze_a_plan_that_nobody_approves_is_left_to_people() -> None:
-    swarm = Waiting(Policy.ASK, frozen=False)
+@pytest.mark.parametrize("frozen", [False, True])
+def test_a_plan_that_nobody_approves_though_there_was_time_is_left_to_people(frozen: bool) -> None:
+    swarm = Waiting(Policy.ASK, frozen=frozen, from_ms=NOT_AFTER_MS - 600_000)
+    swarm.thaw()
+    swarm.live(NOT_AFTER_MS - 590_000)
 
     swarm.live(NOT_AFTER_MS, 2)
 

@@ -156,6 +156,14 @@ def test_gives_a_decision_up_only_when_its_certificate_is_over_for_everybody() -
     assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Outdated(CHECKOUT, court.proposal.digest)]
 
 
+def test_nor_sooner_when_a_signature_is_kept_back() -> None:
+    mind = mind_of(decided())
+    mind.step(at(IN_TIME_MS))
+
+    assert mind.step(at(NOT_AFTER_MS + 999)) == []
+    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Elapsed(CHECKOUT, 1, Step.CERTIFY)]
+
+
 # --- judging --------------------------------------------------------------------------------------
 
 

@@ -9,7 +9,7 @@ from engine.postmortem.model import Postmortem
 from engine.postmortem.past import Past
 from engine.projection.accounts import ended
 from engine.projection.story import Story
-from engine.vocabulary import Frozen, Policy, Thawed
+from engine.vocabulary import Frozen, Outdated, Policy, Thawed
 from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, Court, restart
 from tests.unit.ledger.notary import Notary
 from tests.unit.postmortem.clerk import CRASH, write_down
@@ -56,6 +56,16 @@ def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path)
     assert "A freeze held the swarm back for 8.0 s." in told.summary
     assert f"once {OPERATOR} had let automation go on" in told.summary
     assert all(it.command != "main.py thaw" for it in told.tasks)
+
+
+def test_a_plan_that_it_outlasted_is_not_called_refused(tmp_path: Path) -> None:
+    court = held()
+    plan = court.proposal.digest
+    court.say(OPERATOR, Thawed(court.command()))
+    for agent in AGENTS[:2]:
+        court.say(agent, Outdated(CHECKOUT, plan))
+
+    assert [it.outcome for it in told_of(court, tmp_path).tries] == ["not done: it was out of date"]
 
 
 def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
