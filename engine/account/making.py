@@ -122,10 +122,16 @@ def account_of(
 
 def is_held_by_freeze(incident: Incident, council: Council) -> bool:
     """Whether a freeze is in the way: the incident is the swarm's to mend, and not yet repaired."""
-    status, live = incident.status, incident.attempt.live
-    if not council.frozen or (live is not None and council.mode(live.plan) is Policy.OBSERVE):
-        return False
-    return status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
+    live = incident.attempt.live
+    only_observes = live is not None and council.mode(live.plan) is Policy.OBSERVE
+    return is_stopped_by_freeze(incident, council) and not only_observes
+
+
+def is_stopped_by_freeze(incident: Incident, council: Council) -> bool:
+    """Whether it gets no further than a plan until the thaw, whatever anybody says to that."""
+    status = incident.status
+    is_ours = status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
+    return council.frozen and is_ours
 
 
 def said_in(timeline: Iterable[TimelineEntry]) -> tuple[Said, ...]:

@@ -216,8 +216,7 @@ def _standing(account: Account, *, was_tried: bool) -> str:
     """Whose turn it is in an open incident."""
     status = IncidentStatus(account.status)
     if account.is_frozen:
-        asks = status is IncidentStatus.AWAITING_APPROVAL
-        return f"{_OPEN[status]} Automation is frozen, too." if asks else _FROZEN
+        return _FROZEN
     if status is IncidentStatus.HANDED_OVER and not was_tried:
         return _UNTOUCHED
     return _OPEN.get(status, "The swarm is working on it.")

@@ -10,7 +10,7 @@ from typing import Literal
 
 import msgspec
 
-from engine.account.making import as_quoted, cause_of
+from engine.account.making import as_quoted, cause_of, is_stopped_by_freeze
 from engine.account.words import told_by
 from engine.agents.backlogs import growing_queue
 from engine.agents.firsthand import RELAYED_ONLY, is_relayed_only
@@ -50,7 +50,6 @@ FROZEN, THAW = (
     "all automation is frozen",
     "mend it yourself: the swarm repairs nothing until main.py thaw",
 )
-_NOT_HELD = (IncidentStatus.CLAIMED, IncidentStatus.ACTED, IncidentStatus.AWAITING_APPROVAL)
 MAX_CALLED = 6
 """Services that are named as the next to look at."""
 
@@ -71,7 +70,7 @@ def handed_over(
         if incident.status is IncidentStatus.OBSERVED:
             why, remedy = "the swarm may only observe here", would_do(incident, council, resources)
             alarms.append(_with_plan(incident, "handed-over", why, f"it {remedy}"))
-        if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own:
+        if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own and not council.frozen:
             # Nobody sits before a screen all night.
             remedy = (
                 f"it {would_do(incident, council, resources)}; approve with a in: main.py console"
@@ -119,8 +118,8 @@ def _is_left_by_freeze(incident: Incident, council: Council) -> bool:
     """Whether the swarm has looked for its cause and can do no more; what it has repaired it watches on."""
     if incident.last_diagnosis is None and len(incident.attempts) < 2:
         return False
-    is_ours = incident.status.is_automatic and incident.status not in _NOT_HELD
-    return bool(council.frozen) and is_ours and council.worked_on(incident) is None
+    # Also where it may only observe: what it would do is told no sooner than the thaw.
+    return is_stopped_by_freeze(incident, council) and council.worked_on(incident) is None
 
 
 def _planned(incident: Incident) -> int:

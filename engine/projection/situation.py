@@ -33,7 +33,6 @@ from engine.vocabulary import (
 MOST_NAMED = 6
 CONSOLE = "main.py console"
 
-_WAITS = frozenset({IncidentStatus.AWAITING_APPROVAL, IncidentStatus.OBSERVED})
 """Where a plan is there, and people decide."""
 _AT_WORK = {
     IncidentStatus.OPEN: "looks for the cause",
@@ -217,6 +216,11 @@ def _swarm(
         yield Fact("The swarm", "waits for your word")
 
 
+def _is_put_to_people(incident: Incident, stage: Stage) -> bool:
+    """Whether its plan is for them to allow or to carry out; under a freeze a yes mends nothing."""
+    return stage is Stage.ASKS or incident.status is IncidentStatus.OBSERVED
+
+
 def _first(
     incident: Incident, stage: Stage, alarm: Alarm | None, council: Council, account: Account
 ) -> str:
@@ -224,7 +228,7 @@ def _first(
     if stage is Stage.MENDING:
         return ""
     proposal = proposal_to_show(incident, council)
-    if proposal is not None and incident.status in _WAITS:
+    if proposal is not None and _is_put_to_people(incident, stage):
         plan = ", then ".join(deed(it, over=False) for it in proposal.plan.actions)
         return f"Approve or refuse this: {plan}" if stage is Stage.ASKS else sentence(plan)
     if alarm is not None and alarm.remedy:
@@ -242,7 +246,7 @@ def _you(
     if stage is Stage.MENDING:
         return
     proposal = proposal_to_show(incident, council)
-    if proposal is not None and incident.status in _WAITS:
+    if proposal is not None and _is_put_to_people(incident, stage):
         yield from _plan(proposal, resources)
         if stage is Stage.ASKS:
             yield Fact("You can", f"approve it with a, refuse it with r, in: {CONSOLE}")

@@ -146,6 +146,8 @@ class Board(msgspec.Struct, omit_defaults=True):
 
     def _ask(self, case: Case, trouble: Trouble, now_ms: int) -> None:
         """Whoever looks after something has not seen the plan that waits for a word since."""
+        if trouble.stage is Stage.PEOPLE:
+            case.asked_ms = 0  # They are told to mend it themselves: the next question is news.
         if trouble.stage is not Stage.ASKS:
             return
         before = case.open.get(trouble.key)

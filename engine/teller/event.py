@@ -24,6 +24,7 @@ def body_of(letter: Letter, now_ms: int) -> bytes:
         "acknowledged_by": message.acknowledged,
         "since": iso(message.since_ms),
         "ended": iso(message.ended_ms),
+        "waits_until": iso(message.waits_until_ms),
         "url": message.url,
         "facts": {fact.label: fact.words for fact in message.facts},
     }

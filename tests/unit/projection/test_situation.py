@@ -120,6 +120,17 @@ def test_while_automation_is_frozen_people_are_called_once_there_is_a_suspect() 
     assert while_frozen(court.council, well={CHECKOUT}) == []
 
 
+def test_nobody_is_called_for_a_yes_that_a_freeze_would_hold_back() -> None:
+    court = asking()
+    court.say(OPERATOR, Frozen(CommandId("f")))
+
+    (trouble,), (alarm,) = troubles(court.council, SlidingWindow(MANIFEST, awaits_all=False), {})
+
+    assert (trouble.stage, alarm.why) == (Stage.PEOPLE, "all automation is frozen")
+    assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
+    assert "approve" not in facts(trouble)["You can"]
+
+
 def test_a_claim_of_one_agent_is_no_news() -> None:
     court = Court()
     court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))

@@ -138,6 +138,19 @@ async def test_a_plan_that_waits_for_a_word_is_told(tmp_path: Path, acknowledged
         assert more(it, before) == set()
 
 
+async def test_who_was_told_to_mend_it_himself_is_asked_after_a_short_freeze(
+    tmp_path: Path,
+) -> None:
+    asks = replace(trouble(), stage=Stage.ASKS, do="Approve or refuse this")
+    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+        await it.play(10, asks)
+        await it.play(20, replace(asks, stage=Stage.PEOPLE, do="Mend it yourself"))
+        before = rung(it)
+        await it.play(10, asks)
+
+        assert more(it, before) == set(before) - {"pagerduty"}
+
+
 async def test_who_has_said_yes_in_vain_is_called_for_the_next_plan(tmp_path: Path) -> None:
     asks = replace(trouble(), stage=Stage.ASKS, do="Approve or refuse this")
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
