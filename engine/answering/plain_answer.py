@@ -137,8 +137,10 @@ class _Writer:
         # Whoever asks for something reads that first.
         order = sorted(parts, key=lambda part: part.heading != asked)
         first, *more = self._lead()
-        lead = first, *filter(None, (_unsaid(it, first.text) for it in more))
-        return Answer(lead, tuple(part for part in order if part.statements))
+        lead = [first]
+        for it in more:
+            lead += filter(None, [_unsaid(it, " ".join(said.text for said in lead))])
+        return Answer(tuple(lead), tuple(part for part in order if part.statements))
 
     def _in_that_time(self) -> Iterator[Statement]:
         """Every incident that is asked about, as they came."""
@@ -320,9 +322,12 @@ class _Writer:
                 f"Less likely: {other.text} ({100 * other.probability:.0f} %)", (entry,)
             )
 
-    def _entry(self, kind: str) -> str:
-        """The id of the newest entry of ``kind`` about the incident; of all of it where there is none."""
+    def _entry(self, kind: str, attempt: int = 0) -> str:
+        """The id of the newest entry of ``kind`` about the incident, or up to its ``attempt``; of all of it where there is none."""
         record = self._told.record if self._told is not None else ()
+        begins = [place for place, row in enumerate(record) if row.kind == "attempt"]
+        if 0 < attempt <= len(begins):
+            record = record[: begins[attempt - 1]]
         numbers = [row.sequence_number for row in record if row.kind == kind]
         return incident_id(self._id, numbers[-1] if numbers else 0)
 
@@ -345,7 +350,7 @@ class _Writer:
             agreed = f"{len(it.accepted_by)} agents for it, {len(it.rejected_by)} against"
             kind = "certificate" if it.certificate else "proposed"
             plan = f"{it.plan[:1].upper()}{it.plan[1:]}"
-            yield Statement(f"{plan}: {agreed}; {it.outcome}", (self._entry(kind),))
+            yield Statement(f"{plan}: {agreed}; {it.outcome}", (self._entry(kind, it.number),))
         account = told.account if told is not None else None
         for text in by_people(account) if account is not None else ():
             yield Statement(text, (self._id,))
@@ -357,7 +362,7 @@ class _Writer:
         is_old = told.ended_ms and self._known.now_ms - told.ended_ms > RELATED_MS
         if is_old and self._known.question.aim is not Aim.TO_DO:
             return
-        if told.status == "awaiting approval":
+        if told.status == "awaiting approval" and not self._known.is_frozen:
             yield Statement("Approve or refuse the plan: main.py console, then a or r", (self._id,))
         for task in told.tasks[:MOST_TASKS]:
             command = f" {task.command}" if task.command else ""
@@ -398,9 +403,9 @@ class _Writer:
             yield Statement(it.entry.title, (runbook_id(it.entry.key),))
 
 
-def _unsaid(it: Statement, first: str) -> Statement | None:
-    """``it`` without the sentences that stand in the ``first`` line; None where that has said all of it."""
-    left = [said for said in _SENTENCE.split(it.text) if said not in first]
+def _unsaid(it: Statement, before: str) -> Statement | None:
+    """``it`` without the sentences that stand in what comes ``before``; None where that has said all of it."""
+    left = [said for said in _SENTENCE.split(it.text) if said not in before]
     return Statement(" ".join(left), it.evidence) if left else None
 
 

@@ -131,8 +131,10 @@ class Sections:
             how = f"The SLO probe measured this with requests of its own{worst}."
             if felt.by_page:
                 how = "The agents measured this: they ask as users do."
+            # Of what goes on, the log knows the time up to its newest entry.
+            least = "" if felt.bad[-1][1] else "at least "
             yield Paragraph(
-                f"For users {promised(felt.subject)} failed for {span_in_words(felt.bad_ms)}, {listed(spans)}{more}. {how}"
+                f"For users {promised(felt.subject)} failed for {least}{span_in_words(felt.bad_ms)}, {listed(spans)}{more}. {how}"
             )
         if felt.shared_with:
             others = who_in_words(felt.shared_with, 5)
