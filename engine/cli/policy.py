@@ -7,8 +7,9 @@ the same.
 
 import argparse
 import asyncio
+import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -16,6 +17,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.asking import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
 from engine.cli.order import require_duty, standing_of
+from engine.cli.questions import Questions
 from engine.cli.which_engine import add_which_engine, engine_named
 from engine.cluster.operator_requests import OrderGiven, PolicyStanding, PolicyWanted
 from engine.cluster.policy import (
@@ -28,7 +30,8 @@ from engine.codec import Malformed
 from engine.paths import RunPaths
 from engine.settings import read_policy
 from engine.stream.afar import Afar
-from engine.vocabulary import Duty
+from engine.toml_files import tables_in
+from engine.vocabulary import Duty, Risk
 
 __all__ = ["Ordering", "add_arguments", "run"]
 
@@ -77,13 +80,40 @@ def run(args: argparse.Namespace) -> int:
         _check_handover(args.file, wanted, where)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    run_errand(lambda: _order(where, wanted, args.within))
+    run_errand(lambda: _order(where, wanted, args.within, _left_out(args.file)))
     return 0
 
 
-async def _order(where: RunPaths | Afar, wanted: Rules, within_s: float) -> None:
+def _left_out(file: Path) -> list[Risk]:
+    """The risks of which a policy's file says nothing; settings have their say elsewhere."""
+    tables = tables_in(file)
+    if tables.keys() & {"fleet", "service"}:
+        return []
+    return [it for it in Risk if it not in tables.get("automation", {})]
+
+
+def _check_looser(before: Rules, wanted: Rules, left_out: Iterable[Risk]) -> None:
+    """Who changes one span does not mean to let the swarm do more alone."""
+    for risk in left_out:
+        old, new = before.automation.mode(risk), wanted.automation.mode(risk)
+        if new.stricter(old) is new:
+            continue
+        _say(
+            f'the file does not name automation.{risk}, so "{old}" becomes the default "{new}"; '
+            f'to keep it, write {risk} = "{old}" under [automation]'
+        )
+        # A script gets what it has always got.
+        default = not (sys.stdin.isatty() and sys.stdout.isatty())
+        if not Questions(take_defaults=False).agreed("Let the swarm do more?", default=default):
+            raise CommandError("nothing was ordered")
+
+
+async def _order(
+    where: RunPaths | Afar, wanted: Rules, within_s: float, left_out: Iterable[Risk]
+) -> None:
     asking = Asking(where)
     require_duty(await standing_of(asking), asking.operator.name, Duty.GOVERN)
+    _check_looser((await _standing(asking)).rules, wanted, left_out)
     await Ordering(where, wanted, _say).carry_out(within_s)
     await _show_own_words(where)
 

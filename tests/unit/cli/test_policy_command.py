@@ -8,12 +8,13 @@ import pytest
 import main
 from engine.actuator.freeze_socket import serve_freeze_socket
 from engine.cli import CommandError
-from engine.cli.policy import Ordering, in_words
+from engine.cli.policy import Ordering, _check_looser, _left_out, in_words
 from engine.clock import SystemClock
 from engine.cluster import genesis as genesis_file
 from engine.cluster.operator_requests import PolicyStanding
 from engine.cluster.policy import (
     DRILL_RULES,
+    DRY_RULES,
     Handover,
     Limits,
     Rules,
@@ -179,6 +180,26 @@ def test_a_wrong_file_is_one_line_that_names_it_the_place_and_the_remedy(
     assert said.count("\n") == 1
     assert str(file) in said
     assert why in said
+
+
+def test_what_is_left_out_loosens_nothing_unsaid_and_at_a_terminal_nothing_unasked(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "short.toml"
+    file.write_text("[automation]\nmedium = 'auto'\nhigh = 'observe'\n[spans]\nask_ms = 40000")
+
+    _check_looser(DRILL_RULES, read_rules(file), _left_out(file))
+    assert capsys.readouterr().out == ""
+    _check_looser(DRY_RULES, read_rules(file), _left_out(file))
+    said = capsys.readouterr().out
+    assert 'automation.low, so "observe" becomes the default "auto"' in said
+    assert "medium" not in said
+
+    for stream in ("stdin", "stdout"):
+        monkeypatch.setattr(f"sys.{stream}.isatty", lambda: True)
+    monkeypatch.setattr("builtins.input", lambda _: "")
+    with pytest.raises(CommandError, match="nothing was ordered"):
+        _check_looser(DRY_RULES, read_rules(file), _left_out(file))
 
 
 def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None:
