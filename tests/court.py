@@ -15,8 +15,8 @@ from engine.cluster.genesis import (
     Genesis,
     Member,
 )
-from engine.cluster.law import Amendments
 from engine.cluster.policy import DRILL_RULES, Rules
+from engine.cluster.policy_in_force import Amendments
 from engine.codec import encode
 from engine.council import Attempt, Council, Happening, Incident, IncidentStatus
 from engine.council.docket import Convict

@@ -26,8 +26,8 @@ from engine.clock import Clock
 from engine.cluster.constitution import law_of
 from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.genesis import Genesis
-from engine.cluster.law import Law, founding_law
 from engine.cluster.policy import Rules
+from engine.cluster.policy_in_force import Law, founding_law
 from engine.codec import NO_DIGEST, Malformed, decode, digest_of
 from engine.ports import ActionKey, Executor, Report
 from engine.signing import Domain, Verifier

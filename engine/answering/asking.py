@@ -17,7 +17,7 @@ from engine.answering.rewriting import first_line, rewritten
 from engine.paths import RunPaths
 from engine.postmortem.past import ledger_at
 from engine.postmortem.plain import plain
-from engine.scribe.accounts import Accounts, accounts_of
+from engine.scribe.budget import Accounts, accounts_of
 from engine.scribe.order import Order, Task, Unwritten, Written
 from engine.scribe.request_socket import have_written
 

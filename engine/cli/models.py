@@ -13,7 +13,7 @@ from engine.clock import SystemClock
 from engine.codec import Malformed
 from engine.paths import RunPaths
 from engine.postmortem.plain import plain
-from engine.scribe.accounts import Accounts, Line, accounts_of, begin_of
+from engine.scribe.budget import Accounts, Line, accounts_of, begin_of
 from engine.scribe.model import short_name
 from engine.scribe.what_if import REFUSED, Studies, strongest
 from engine.scribe.what_if import report as report_of

@@ -2,7 +2,7 @@
 
 The genesis constitutes epoch 0. Every later epoch has a charter: the genesis with another key in the
 place of each agent that was replaced, and with whatever else was changed since
-(``engine.cluster.law``). n, f, quorum and places never change. The chain digest that an epoch begins
+(``engine.cluster.policy_in_force``). n, f, quorum and places never change. The chain digest that an epoch begins
 with is the digest of its charter, as the first one of all is the digest of the genesis; the charter
 names the chain digest that went before, so one history has one succession of charters
 (``docs/adr/0004``).
@@ -15,8 +15,8 @@ import msgspec
 
 from engine.cluster.catalogues import Catalogue, founding_catalogue
 from engine.cluster.genesis import Genesis
-from engine.cluster.law import Amendments, Law
 from engine.cluster.policy import Rules, changes_in_words
+from engine.cluster.policy_in_force import Amendments, Law
 from engine.cluster.quorum import SHORT_PERIOD, checkpoint_period_of
 from engine.codec import digest_of, encode
 from engine.signing import Domain, Signer

@@ -18,9 +18,9 @@ from engine.cluster.fleet_edits import edited as apply_edits
 from engine.cluster.fleet_edits import ordered_edits
 from engine.cluster.fleet_manifest import Manifest, ServiceSpec, ordered_fleet
 from engine.cluster.genesis import Genesis, Member
-from engine.cluster.law import Amendments, newcomer
 from engine.cluster.people import with_people
 from engine.cluster.policy import Rules, ordered_rules
+from engine.cluster.policy_in_force import Amendments, newcomer
 from engine.codec import Malformed
 from engine.signing import Verifier
 from engine.vocabulary import (

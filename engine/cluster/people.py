@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from engine.cluster.law import Amendments, Invitation, Posted
+from engine.cluster.policy_in_force import Amendments, Invitation, Posted
 from engine.vocabulary import (
     Accepted,
     Appointed,

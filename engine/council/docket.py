@@ -12,8 +12,8 @@ from engine.cluster.charter import Changes
 from engine.cluster.constitution import are_enough, period_of
 from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.genesis import Genesis
-from engine.cluster.law import founding_law
 from engine.cluster.policy import Rules
+from engine.cluster.policy_in_force import founding_law
 from engine.codec import digest_of, encode
 from engine.council.first_repair_asks import has_earned_trust
 from engine.council.state import (

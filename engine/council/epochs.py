@@ -15,8 +15,8 @@ from engine.cluster.charter import (
     law_of,
 )
 from engine.cluster.fleet_manifest import Manifest
-from engine.cluster.law import Law
 from engine.cluster.policy import Automation, Spans
+from engine.cluster.policy_in_force import Law
 from engine.council.closing import hand_over, next_attempt
 from engine.council.docket import Docket, Ignored
 from engine.council.state import Incident, IncidentStatus

@@ -15,7 +15,7 @@ from typing import Any, Protocol, TypeVar
 import aiohttp
 
 from engine.clock import Clock
-from engine.scribe.accounts import Accounts, Call, Settled
+from engine.scribe.budget import Accounts, Call, Settled
 from engine.scribe.credentials import read_key
 from engine.scribe.knowledge_base import KnowledgeBase
 from engine.scribe.lookup import Hit, Hits, Lookup

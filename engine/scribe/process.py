@@ -9,7 +9,7 @@ import aiohttp
 from engine.clock import SystemClock
 from engine.paths import RunPaths
 from engine.process.instance_lock import move_in
-from engine.scribe.accounts import Accounts, accounts_of
+from engine.scribe.budget import Accounts, accounts_of
 from engine.scribe.looking import looker_in
 from engine.scribe.offers import models_in, offers_of
 from engine.scribe.order import Order, Unwritten, Written

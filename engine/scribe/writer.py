@@ -10,7 +10,7 @@ from typing import NamedTuple
 import structlog
 
 from engine.clock import Clock
-from engine.scribe.accounts import Accounts, Call, Settled
+from engine.scribe.budget import Accounts, Call, Settled
 from engine.scribe.checks import read
 from engine.scribe.forms import Draft
 from engine.scribe.model import Model, NotWritten, Reply, Usage, short_name

@@ -17,7 +17,7 @@ from engine.codec import Malformed
 from engine.paths import RunPaths
 from engine.postmortem.plain import plain
 from engine.process.logging_setup import logging_to
-from engine.scribe.accounts import Accounts, accounts_of
+from engine.scribe.budget import Accounts, accounts_of
 from engine.scribe.model import short_name
 from engine.scribe.offers import models_in, offers_of
 from engine.scribe.order import Written

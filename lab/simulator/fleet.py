@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from engine.cluster.action_catalogue import plan
 from engine.cluster.catalogues import NEWEST
 from engine.cluster.certificate import certificate_digest, objection_to
-from engine.cluster.law import Law
+from engine.cluster.policy_in_force import Law
 from engine.vocabulary import (
     Acted,
     Anomaly,

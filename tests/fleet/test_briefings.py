@@ -16,7 +16,7 @@ from engine.answering import others
 from engine.answering.asking import answers
 from engine.clock import SystemClock
 from engine.paths import RunPaths
-from engine.scribe.accounts import Accounts
+from engine.scribe.budget import Accounts
 from engine.scribe.offers import models_in, offers_of
 from engine.scribe.request_socket import serve_requests
 from engine.scribe.settings import Models, Most

@@ -8,7 +8,7 @@ import pytest
 from engine.answering import asking
 from engine.clock import SystemClock
 from engine.paths import RunPaths
-from engine.scribe.accounts import Accounts, Call, Settled, accounts_of
+from engine.scribe.budget import Accounts, Call, Settled, accounts_of
 from engine.scribe.order import Sentence, Written
 from engine.scribe.settings import Most
 from tests.unit.postmortem.clerk import mended, write_down

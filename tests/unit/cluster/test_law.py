@@ -15,8 +15,8 @@ from engine.cluster.catalogues import (
 from engine.cluster.charter import Changes
 from engine.cluster.constitution import difference_in_words, law_of, period_of
 from engine.cluster.fleet_manifest import CallSpec, ServiceSpec, read_manifest
-from engine.cluster.law import founding_law
 from engine.cluster.policy import DRILL_RULES
+from engine.cluster.policy_in_force import founding_law
 from engine.codec import Malformed, decode, encode
 from engine.council import operation_sizes
 from engine.vocabulary import (

@@ -15,7 +15,7 @@ from engine.library.library import Library
 from engine.library.of_run import RunLibrary
 from engine.library.search_index import Shelf
 from engine.paths import RunPaths
-from engine.scribe.accounts import Accounts
+from engine.scribe.budget import Accounts
 from engine.scribe.knowledge_base import KnowledgeBase
 from engine.scribe.looking import Looker, looker_in
 from engine.scribe.lookup import Candidate, Lookup

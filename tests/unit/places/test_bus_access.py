@@ -7,7 +7,7 @@ import pytest
 
 from engine.bus.far import Far
 from engine.bus.nkey import BusKey
-from engine.cluster.law import Amendments, Posted
+from engine.cluster.policy_in_force import Amendments, Posted
 from engine.paths import RunPaths
 from engine.places.bus_access import _wanted
 from engine.stream.outside import Outside

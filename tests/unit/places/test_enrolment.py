@@ -11,7 +11,7 @@ from engine.actuator.answer import Answer
 from engine.bus.far import Far, Member, Server, write_far
 from engine.bus.nkey import BusKey
 from engine.bus.server import own_server
-from engine.cluster.law import Amendments, Posted
+from engine.cluster.policy_in_force import Amendments, Posted
 from engine.paths import RunPaths
 from engine.places.enrolment import Enrolment, keep_word, server_at
 from engine.places.joining import Request, Welcome, signed_request

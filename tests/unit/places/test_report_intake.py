@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from engine.bus.memory import MemoryBus
-from engine.cluster.law import Amendments, Posted
+from engine.cluster.policy_in_force import Amendments, Posted
 from engine.places.report_intake import ReportIntake
 from engine.places.reports import ENGINE, signed_report
 from engine.telemetry.samples import HealthSeen, Observation

@@ -14,7 +14,7 @@ from engine.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.cluster.law import Amendments, Posted
+from engine.cluster.policy_in_force import Amendments, Posted
 from engine.codec import Malformed
 from engine.places.reports import (
     Clocks,

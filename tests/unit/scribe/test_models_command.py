@@ -8,7 +8,7 @@ import pytest
 import main
 from engine.clock import SystemClock
 from engine.paths import RunPaths
-from engine.scribe.accounts import Accounts, Call, Settled, accounts_of
+from engine.scribe.budget import Accounts, Call, Settled, accounts_of
 from engine.scribe.model import Usage
 from engine.scribe.settings import Most
 from engine.scribe.what_if import Result, routed

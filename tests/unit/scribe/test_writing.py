@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 
 from engine.clock import SystemClock
-from engine.scribe.accounts import Accounts
+from engine.scribe.budget import Accounts
 from engine.scribe.offers import models_in, offers_of
 from engine.scribe.order import Cause, Order, Piece, Task, Unwritten, Written
 from engine.scribe.prices import NANO, Price
