@@ -132,7 +132,7 @@ class Sections:
             if felt.by_page:
                 how = "The agents measured this: they ask as users do."
             # Of what goes on, the log knows the time up to its newest entry.
-            least = "" if felt.bad[-1][1] else "at least "
+            least = "" if all(end_ms for _, end_ms in felt.bad) else "at least "
             yield Paragraph(
                 f"For users {promised(felt.subject)} failed for {least}{span_in_words(felt.bad_ms)}, {listed(spans)}{more}. {how}"
             )
