@@ -63,6 +63,9 @@ def reason_in_words(evidence: Evidence) -> str:
         return f"it was like {earlier}, where that was the cause"
     signal = evidence.signal
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
+    if signal.kind is SignalKind.TRAFFIC and not signal.caller:
+        # Also where nobody counts requests: the figures of a process stop when it ends.
+        return f"the figures of {signal.service} changed or stopped"
     otherwise = "{service} used more {kind} than usual"
     words = _REASONS.get(signal.kind, otherwise).format(
         asked=asked, service=signal.service, kind=signal.kind
