@@ -109,7 +109,7 @@ def _check_looser(before: Rules, wanted: Rules, left_out: Iterable[Risk]) -> Non
 
 
 async def _order(
-    where: RunPaths | Afar, wanted: Rules, within_s: float, left_out: Iterable[Risk]
+    where: RunPaths | Afar, wanted: Rules, within_s: float, left_out: Iterable[Risk] = ()
 ) -> None:
     asking = Asking(where)
     require_duty(await standing_of(asking), asking.operator.name, Duty.GOVERN)
