@@ -98,7 +98,7 @@ def draft(share: float) -> str:
 
 def requests(share: float) -> bytes:
     head = b"GET / HTTP/1.1\r\n" + b"a:b\r\n" * int((MAX_HEAD_BYTES - 99) / 5) + b"\r\n"
-    return head * int(32 * share)
+    return head * round(30 * share)
 
 
 def _quiet(read):
