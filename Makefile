@@ -41,7 +41,7 @@ CHECKS := check-format check-lint check-mypy check-basedpyright check-imports ch
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: run connect window screenshots test test-in-turn test-without-processes test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: run connect window screenshots test test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base
@@ -56,20 +56,14 @@ window: $(VENV)/.window
 	@exec $(BIN)/python main.py up --drill demo --window --plain
 
 # Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one busy fleet with
-# a swarm beside it (with two, deadlines pass on a slow machine). What only computes gets the time that all
-# others leave. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
-test: $(EVERYTHING) screen
-	@$(MAKE) --no-print-directory --keep-going --jobs=2 test-in-turn test-computing
-
-test-in-turn:
-	@code=0; for part in coverage test-without-processes test-fleet; do \
-		$(MAKE) --no-print-directory $$part || code=$$?; done; exit $$code
-
-test-without-processes: $(EVERYTHING)
+# a swarm beside it (with two, deadlines pass on a slow machine). What only computes gets the time that they
+# leave. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
+test: $(EVERYTHING) screen coverage
 	@mkdir -p build
 	@echo "== tests without processes"
-	@$(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING)) \
-		--junitxml=build/tests.xml
+	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING)) \
+		--junitxml=build/tests.xml || code=$$?; \
+	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-computing || code=$$?; exit $$code
 
 # The CDK's own validator takes seconds to start; tests/aws/test_assembly.py has had it read the same blueprints.
 test-fleet: export CDK_VALIDATION := false
