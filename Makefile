@@ -37,11 +37,14 @@ PURE_FOLDERS := simulator laws unit/agents unit/council unit/detection unit/diag
 HAVE_DEADLINES := laws/test_message_limits unit/agents/test_own_questions unit/agents/test_process unit/evaluation/test_command
 COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \
 	$(patsubst %,tests/aws/test_%.py,assembly templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_five.py tests/unit/bench/test_council.py
+# The live tests and the marker expression for COMPUTING. `make test` narrows both.
+LIVE = $(shell grep -rl --include='test_*.py' --exclude-dir=images 'mark\.fleet' tests)
+COMPUTING_MARKS :=
 CHECKS := check-format check-lint check-mypy check-basedpyright check-imports check-words
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: run connect window screenshots test test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: run connect window screenshots test test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base
@@ -55,24 +58,42 @@ connect: $(VENV)/.base
 window: $(VENV)/.window
 	@exec $(BIN)/python main.py up --drill demo --window --plain
 
-# Tests marked `fleet` start real processes and mostly wait for them: two files at a time, but only one busy fleet with
-# a swarm beside it (with two, deadlines pass on a slow machine). What only computes gets the time that they
-# leave. All parts run, whatever one of them says: a second run for the next failure costs half an hour.
-test: $(EVERYTHING) screen coverage
+# The quick tier: all deterministic tests but the long simulations, and one live test for each main mechanism.
+test: COMPUTING_MARKS := not full
+test: LIVE := $(shell sed 's/\#.*//' tests/smoke.txt)
+test: test-tier
+
+# The full tier: every test but the soak tests of `make bench-night`. It needs root, systemd and Docker with Compose.
+test-full: export TEST_CLUSTER ?= $(abspath $(dir $(wildcard ../shared/kubernetes/with_cluster.sh)))
+test-full: full-tools
+	@code=0; $(MAKE) --no-print-directory test-tier || code=$$?; \
+	$(MAKE) --no-print-directory test-images || code=$$?; exit $$code
+
+# Live tests (marker `fleet`) mostly wait for real processes, so the CPU-bound tests run beside them at idle priority.
+# Every part runs even if another fails, so that one run shows all failures.
+test-tier: $(EVERYTHING) screen coverage
 	@mkdir -p build
 	@echo "== tests without processes"
 	@code=0; $(BIN)/python -m pytest -m "not fleet" -n 2 --dist worksteal $(patsubst %,--ignore=%,$(CORE_TESTS) $(COMPUTING)) \
 		--junitxml=build/tests.xml || code=$$?; \
-	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-computing || code=$$?; exit $$code
+	$(MAKE) --no-print-directory --keep-going --jobs=2 test-fleet test-computing \
+		LIVE="$(LIVE)" COMPUTING_MARKS="$(COMPUTING_MARKS)" || code=$$?; exit $$code
 
+# Two files run at a time, but only one fleet with agents (marker `world`): two of those starve each other on two cores.
 # The CDK's own validator takes seconds to start; tests/aws/test_assembly.py has had it read the same blueprints.
 test-fleet: export CDK_VALIDATION := false
 test-fleet: export NODE_COMPILE_CACHE := $(CURDIR)/build/node
 test-fleet: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== tests with real processes"
-	@$(BIN)/python -m pytest -m "fleet and not orchestrator and not night" -n 2 --dist loadgroup --junitxml=build/tests-fleet.xml \
-		$(shell grep -rl --include='test_*.py' 'mark\.fleet' tests)
+	@$(BIN)/python -m pytest -m "fleet and not night" -n 2 --dist loadgroup --junitxml=build/tests-fleet.xml $(LIVE)
+
+# Without these programs the orchestrator and image tests would be skipped, and the full tier would pass without them.
+full-tools:
+	@missing=$$(for name in docker dockerd containerd runc systemctl unshare nsenter ip $(if $(filter debian,$(BASE)),debootstrap); do \
+		command -v $$name >/dev/null || echo $$name; done; docker compose version >/dev/null 2>&1 || echo docker-compose); \
+	test "$$(id -u)" = 0 || { echo "make test-full creates namespaces and needs root. Run it with sudo." >&2; exit 1; }; \
+	test -z "$$missing" || { echo "make test-full needs programs that are not installed:" $$missing >&2; exit 1; }
 
 # What takes long with a real systemd, Docker and Compose, each in namespaces of its own: needs root and them installed.
 test-orchestrators: $(EVERYTHING)
@@ -90,7 +111,7 @@ test-images: $(EVERYTHING)
 # Each may wait long for a processor.
 test-computing: $(EVERYTHING)
 	@mkdir -p build
-	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(COMPUTING) -n 2 --dist worksteal --timeout=2400 \
+	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(COMPUTING) -m "$(COMPUTING_MARKS)" -n 2 --dist worksteal --timeout=2400 \
 		--junitxml=build/tests-computing.xml >build/tests-computing.log 2>&1; \
 		code=$$?; echo; echo "== tests that only compute"; cat build/tests-computing.log; exit $$code
 

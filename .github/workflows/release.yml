@@ -16,7 +16,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     permissions:
       contents: read
     steps:
@@ -29,7 +29,7 @@ jobs:
       - name: The tag is the version that the program names
         run: test "$GITHUB_REF_NAME" = "v$(python -c 'import tomllib; print(tomllib.load(open("pyproject.toml", "rb"))["project"]["version"])')"
       - run: make check
-      - run: sudo env "PATH=$PATH" make test
+      - run: sudo env "PATH=$PATH" make test-full
 
   package:
     needs: test
@@ -169,6 +169,8 @@ jobs:
           sed -i "s|^  repository: \"\"|  repository: ghcr.io/${GITHUB_REPOSITORY,,}|" "$folder/values.yaml"
           helm package "$folder" --version "$version" --app-version "$version"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          # The attestation action below reads only Docker's credentials file, and Helm writes a different one.
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           helm push "$name-$version.tgz" "oci://$place" 2>&1 | tee pushed.txt
           echo "name=$place/$name" >> "$GITHUB_OUTPUT"
           echo "digest=$(sed -n 's/^Digest: //p' pushed.txt)" >> "$GITHUB_OUTPUT"

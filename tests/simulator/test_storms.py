@@ -12,7 +12,9 @@ CHUNK = 100
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
+@pytest.mark.parametrize(
+    "first", [0, *(pytest.param(it, marks=pytest.mark.full) for it in range(CHUNK, SEEDS, CHUNK))]
+)
 def test_no_storm_breaks_agreement_or_stops_progress_and_every_chunk_visits_enough(
     first: int,
 ) -> None:
