@@ -28,7 +28,8 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     fold: int
     """1: as the first release counted. 2: fleet, catalogue and people change while it runs. 3: an
-    incident is over when what showed it says so; places, and what became of a service's runs."""
+    incident is over when what showed it says so; places, and what became of a service's runs.
+    4: the ledger records when agents observed an incident (``docs/adr/0007``)."""
     rules: tuple[Rule, ...]
     most_actions: int = 4
     """In one plan."""
@@ -75,6 +76,7 @@ RELEASED = (
     Catalogue(2, RULES),
     Catalogue(2, (*RULES, *TURNED)),
     Catalogue(3, (*RULES, *TURNED)),
+    Catalogue(4, (*RULES, *TURNED)),
 )
 """Every catalogue that clusters were ever founded with: none of them may change or go."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]

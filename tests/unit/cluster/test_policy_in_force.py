@@ -137,7 +137,7 @@ def test_the_first_format_takes_nothing_new_but_its_upgrade() -> None:
     assert counted.boundary == 192
     assert charter.catalogue == NEWEST.digest
     assert difference_in_words(charter, counted.constitution, DRILL_RULES) == (
-        "repairs and rules of format 3"
+        "repairs and rules of format 4"
     )
     following = counted.following(charter)
     assert following.order(193, OPERATOR, 1, Arranged(command(), encode(SMALLER))) == ""
