@@ -9,7 +9,16 @@ from collections.abc import Iterator, Mapping
 from engine.account.felt import Feelings
 from engine.account.model import Account
 from engine.account.phrases import UNNAMED_ALERT, deed
-from engine.account.words import changed, counted, effect, headline, sentence, suspicion, unmeasured
+from engine.account.words import (
+    changed,
+    counted,
+    effect,
+    headline,
+    sentence,
+    suspicion,
+    told_by,
+    unmeasured,
+)
 from engine.agents.scope import joined_subjects
 from engine.cluster.certificate import plan_digest
 from engine.cluster.fleet_manifest import OUTSIDE
@@ -134,13 +143,16 @@ def _trouble(
             for attempt in incident.attempts
             for it in attempt.proposals.values()
         ),
+        is_undiagnosed=not account.suspects,
+        template=account.suspects[0].line if account.suspects else "",
     )
 
 
 def _fault(account: Account) -> str:
     """What is wrong, in words that are the same when it comes back."""
     if account.suspects:
-        return f"{account.suspects[0].service} {account.suspects[0].kind}"
+        best = account.suspects[0]
+        return f"{best.service} {best.kind} {told_by(best)}".rstrip()
     return " ".join(sorted(it.name for it in account.alerts)) or account.subject
 
 

@@ -6,6 +6,7 @@ import msgspec
 
 from engine.codec import digest_of
 from engine.teller.message import Message
+from engine.teller.novelty import CauseHistory, fault_of
 from engine.teller.situation import Alarm, Fact, Situation, Stage, Trouble
 
 MOST_OWN = 5
@@ -28,6 +29,7 @@ SAME_PLAN_MS = 60_000
 """What waits for somebody's word again within this time is no other question: a plan is made anew with each pid."""
 MOST_KEPT_MS = 24 * 3_600_000
 """A message that cannot be ended anywhere for a day is given up."""
+FLAPPING_BUT_RESOLVED = f"resolved; this stays open until {CALM_MS // 60_000} min pass without it"
 
 
 class Case(msgspec.Struct, omit_defaults=True):
@@ -59,16 +61,23 @@ class Case(msgspec.Struct, omit_defaults=True):
     """Until when the words would hold that were said before: they were about less."""
     left: str = ""
     """What is still to do though it is over."""
+    causes: CauseHistory = msgspec.field(default_factory=CauseHistory)
+    revision: int = 0
+    """The board's revision when the case last had a new incident or a new cause."""
+    was_urgent: bool = False
 
     @property
     def title(self) -> str:
         """What is wrong, or was."""
-        return self.last.title if self.open else self.was or self.last.title
+        if not self.open:
+            return self.was or self.last.title
+        newest, *older = dict.fromkeys(it.title for it in reversed(self.open.values()))
+        return _and_others([f"{newest}; {older[0]}", *older[1:]]) if older else newest
 
     @property
     def again(self) -> int:
         """How often the fault has come that it has now, or had last: another one is news."""
-        return self.faults.get(_fault(self.last), 0) + (self.last.key in self.open)
+        return self.faults.get(fault_of(self.last), 0) + (self.last.key in self.open)
 
 
 class Acknowledgement(msgspec.Struct, frozen=True, array_like=True):
@@ -86,6 +95,8 @@ class Board(msgspec.Struct, omit_defaults=True):
     """By incident or alarm: what people said to the teller, which counts at once and without a quorum."""
     own: tuple[Alarm, ...] = ()
     """The swarm's own alarms that stand."""
+    revision: int = 0
+    """Counts the new incidents and new causes of all cases."""
 
     def step(
         self,
@@ -107,6 +118,12 @@ class Board(msgspec.Struct, omit_defaults=True):
             self._take(trouble, situation.cluster, now_ms)
         self._end({trouble.key for trouble in troubles}, situation, now_ms)
         self.cases = [it for it in self.cases if _is_kept(it, now_ms, standing)]
+        for case in self.cases:
+            case.causes.keep_only(case.open)
+            if case.shared and not case.was_urgent and _stage(case, now_ms).is_urgent:
+                # The summary may be urgent already, so its stage would not show this.
+                case.was_urgent = True
+                self._revise(case)
         open_keys = {key for case in self.cases for key in case.open}
         self.acknowledged = {
             key: it
@@ -136,13 +153,22 @@ class Board(msgspec.Struct, omit_defaults=True):
             since_ms = trouble.since_ms or now_ms
             case = Case(trouble.subject, home, since_ms, trouble, shared, open={}, faults={})
             self.cases.append(case)
+            self._revise(case)
         self._ask(case, trouble, now_ms)
+        if case.causes.observe(trouble):
+            self._revise(case)
+            if case.open.keys() <= {trouble.key} and trouble.since_ms:
+                case.since_ms = trouble.since_ms
         if trouble.key not in case.open:
             case.times += 1
             if not case.open and case.ended_ms and case.again < FLAPS:
                 case.since_ms = trouble.since_ms or now_ms
         case.open[trouble.key] = case.last = trouble
         case.ended_ms, case.how, case.was, case.left = 0, "", "", ""
+
+    def _revise(self, case: Case) -> None:
+        self.revision += 1
+        case.revision = self.revision
 
     def _ask(self, case: Case, trouble: Trouble, now_ms: int) -> None:
         """Whoever looks after something has not seen the plan that waits for a word since."""
@@ -175,7 +201,7 @@ class Board(msgspec.Struct, omit_defaults=True):
             ended_ms = now_ms
             gone = [key for key in case.open if key not in present]
             for key in gone:
-                fault = _fault(case.open[key])
+                fault = fault_of(case.open[key])
                 case.faults[fault] = case.faults.pop(fault, 0) + 1
                 if len(case.faults) > MOST_FAULTS:
                     del case.faults[next(iter(case.faults))]
@@ -201,13 +227,15 @@ class Board(msgspec.Struct, omit_defaults=True):
             title, facts = cases[0].title, _facts(cases[0], stage)
         ended_ms = max(case.ended_ms for case in cases) if stage is Stage.OVER else 0
         worst = cases[stages.index(stage)]
+        keys = tuple(key for case in cases for key in case.open)
+        urgent = [case for case, its in zip(cases, stages, strict=True) if its.is_urgent]
         return Message(
             name=cases[0].home,
             fleet=fleet,
             stage=stage,
             title=title,
             facts=facts,
-            keys=tuple(key for case in cases for key in case.open),
+            keys=keys,
             since_ms=min(case.since_ms for case in about),
             ended_ms=ended_ms,
             settled=bool(ended_ms) and now_ms - ended_ms >= SETTLED_MS,
@@ -216,6 +244,8 @@ class Board(msgspec.Struct, omit_defaults=True):
             asked=sum(case.asked for case in cases),
             waits_until_ms=worst.last.waits_until_ms if stage is Stage.ASKS else 0,
             well_since_ms=worst.last.well_since_ms if worst.open and len(open_ones) == 1 else 0,
+            revision=max(case.revision for case in urgent or cases),
+            is_storm=cases[0].shared or len(keys) > MOST_OWN,
         )
 
     def _who(self, cases: Iterable[Case], now_ms: int) -> str:
@@ -237,10 +267,6 @@ class Board(msgspec.Struct, omit_defaults=True):
 def name_of(cluster: str, key: str) -> str:
     """What the message that begins with ``key`` is called for ever."""
     return digest_of("message name", cluster.encode(), key.encode()).hex()[:20]
-
-
-def _fault(trouble: Trouble) -> str:
-    return trouble.fault or trouble.title
 
 
 def _has_own(case: Case) -> bool:
@@ -280,7 +306,10 @@ def _facts(case: Case, stage: Stage) -> tuple[Fact, ...]:
         number = case.last.key.rpartition("#")[2]
         told = not case.last.is_own and number.isdigit()
         return (*how, *((Fact("Its story", f"main.py incident show {number}"),) if told else ()))
-    facts = list(case.last.facts)
+    # Between two incidents of a flapping fault, the facts of the last one are no longer true.
+    facts = list(case.last.facts) if case.open else [Fact("Now", FLAPPING_BUT_RESOLVED)]
+    others = [it for it in case.open.values() if it.key != case.last.key]
+    facts += [Fact("Also open", "; ".join(it.title for it in others))] if others else []
     if case.again > 1:
         lasts_not = "; mending it does not last" if case.again >= LASTS_NOT else ""
         facts.insert(0, Fact("Again", f"it came {case.again} times{lasts_not}"))

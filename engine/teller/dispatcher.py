@@ -12,6 +12,7 @@ from engine.teller.board import Board
 from engine.teller.escalation import Calls
 from engine.teller.letters import Habit, Listener
 from engine.teller.message import Message, message_of
+from engine.teller.novelty import AlarmCauses
 from engine.teller.own_alarms import OwnAlarms
 from engine.teller.settings import Tell
 from engine.teller.situation import Alarm, Situation
@@ -43,6 +44,7 @@ class Memory(msgspec.Struct, omit_defaults=True):
     speech: Speech = msgspec.field(default_factory=Speech)
     about: dict[str, str] = {}
     """By message, the newest incident that was told in it: people ask about it when it is over, too."""
+    alarm_causes: AlarmCauses = msgspec.field(default_factory=AlarmCauses)
 
 
 class Dispatcher:
@@ -113,9 +115,10 @@ class Dispatcher:
 
             calls.step(message, steps, has_it, now_ms, on_duty)
         quiet = self._tell.is_quiet(now_ms)
+        of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.troubles)
         alarms = [
             (message_of(it, situation.fleet, situation.cluster), Listener(Habit.ONCE))
-            for it in (*situation.alarms, *own)
+            for it in (*of_incidents, *own)
         ]
         return {
             member.name: alarms

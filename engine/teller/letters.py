@@ -9,7 +9,7 @@ from engine.teller.message import Message
 from engine.teller.situation import Stage
 
 GROWS_EVERY_MS = 60_000
-"""A summary that has grown is sent again where it cannot be changed: after this, then twice as long, …"""
+"""Shortest time between two notifications about the new incidents of a storm."""
 
 
 class Habit(Enum):
@@ -55,6 +55,8 @@ class Told(msgspec.Struct, frozen=True, omit_defaults=True):
     """What the other side calls it."""
     asked: int = 0
     """How often something in it had begun to wait for somebody's word."""
+    revision: int = 0
+    """The revision of the message that was sent."""
 
     @property
     def stands(self) -> bool:
@@ -110,12 +112,21 @@ def _aloud(
     if listener.habit is Habit.ALERT:
         if message.acknowledged and not told.acknowledged:
             return Act.ACKNOWLEDGE
-        if not message.is_open_page:
-            return None
-        if listener.is_called and listener.round > told.round:
-            return Act.AGAIN
-        return Act.CHANGE if _is_news(message, told) or _has_grown(message, told, now_ms) else None
+        return _alert_update(message, told, listener, now_ms)
     return Act.CHANGE if _is_worth_more(message, told, listener, now_ms) else None
+
+
+def _alert_update(message: Message, told: Told, listener: Listener, now_ms: int) -> Act | None:
+    is_revised = _is_revised(message, told, now_ms)
+    if not message.is_open_page:
+        return Act.CHANGE if is_revised and message.stage.is_urgent else None
+    if listener.is_called and listener.round > told.round:
+        return Act.AGAIN
+    if is_revised and listener.is_called:
+        # An update of an open alert pages nobody and keeps the old title. That is enough only
+        # for a storm whose alert is still paging.
+        return Act.CHANGE if message.is_storm and not told.acknowledged else Act.AGAIN
+    return Act.CHANGE if _is_news(message, told) else None
 
 
 def _in_place(
@@ -135,11 +146,11 @@ def _in_place(
 def _is_worth_more(message: Message, told: Told, listener: Listener, now_ms: int) -> bool:
     if listener.hears_all and message.acknowledged != told.acknowledged:
         return True
+    if _is_revised(message, told, now_ms) and (listener.hears_all or message.stage.is_urgent):
+        return True
     if message.acknowledged:
         return False
-    if _is_news(message, told) or (listener.is_called and listener.round > told.round):
-        return True
-    return _has_grown(message, told, now_ms)
+    return _is_news(message, told) or (listener.is_called and listener.round > told.round)
 
 
 def _is_news(message: Message, told: Told) -> bool:
@@ -149,20 +160,25 @@ def _is_news(message: Message, told: Told) -> bool:
     )
 
 
-def _has_grown(message: Message, told: Told, now_ms: int) -> bool:
-    """Whether a summary has so much more in it that it is worth another letter."""
-    patience_ms = GROWS_EVERY_MS << min(max(0, told.number - 1), 10)
-    return len(message.keys) > max(told.size, 1) and now_ms - told.at_ms >= patience_ms
+def _is_revised(message: Message, told: Told, now_ms: int) -> bool:
+    """Check whether a notification about a new incident or a new cause is due."""
+    is_too_soon = message.is_storm and 0 <= now_ms - told.at_ms < GROWS_EVERY_MS
+    return message.revision > told.revision and not is_too_soon
 
 
-def reply_due(message: Message, root: Told | None, told: Told | None, listener: Listener) -> bool:
-    """Whether the thread below a message needs a new line: somebody is needed, or is no more."""
+def reply_due(
+    message: Message, root: Told | None, told: Told | None, listener: Listener, now_ms: int = 0
+) -> bool:
+    """Check whether the thread needs a reply: for a page, a new incident or cause, or the end."""
     if root is None:
         return False
     if message.is_over:
         return told is not None and told.stands and message.settled
+    if told is not None and _is_revised(message, told, now_ms):
+        return True
     if not message.is_open_page:
-        return False
+        # Replies are sent before edits, so the root still has the revision that people saw.
+        return told is None and message.revision > root.revision
     return told is None or _is_news(message, told) or listener.round > told.round
 
 
@@ -180,4 +196,5 @@ def told_by(
         listener.round,
         receipt,
         message.asked,
+        message.revision,
     )

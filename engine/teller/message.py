@@ -47,6 +47,10 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     """All that it says to a way that is told once, …"""
     cluster: str = ""
     """… and whose alarm that is."""
+    revision: int = 0
+    """Rises with each new incident or new cause in the message, but not with a repeat."""
+    is_storm: bool = False
+    """Whether the message covers so many incidents that its updates are rate-limited."""
 
     @property
     def is_over(self) -> bool:
@@ -78,7 +82,7 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.acknowledged and not self.is_over:
             return f"{self.acknowledged} looks after it"
         if self.is_over and self.do:
-            return f"It is over; unless that is done: {self.do[:1].lower()}{self.do[1:]}"
+            return f"It is over. If nobody has fixed the cause: {self.do[:1].lower()}{self.do[1:]}"
         return (self.do if self.stage.is_urgent else "") or _STATUS[self.stage]
 
 

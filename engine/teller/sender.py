@@ -144,7 +144,8 @@ class Sender:
         if listener.habit is Habit.IN_PLACE:
             # First: in a storm the message itself changes all the time, and makes no sound.
             slot = message.name + REPLIES
-            if reply_due(message, told, self._journal.letter(self.name, slot)[0], listener):
+            reply, _ = self._journal.letter(self.name, slot)
+            if reply_due(message, told, reply, listener, now_ms):
                 return [Due(Act.REPLY, slot, wanted)]
         act = next_act(message, told, listener, now_ms, unsure=unsure)
         return [] if act is None else [Due(act, message.name, wanted)]

@@ -96,6 +96,10 @@ class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
     """How long a plan waits for somebody's word; 0 where none does."""
     approved: int = 0
     """How many of its plans somebody has said yes to."""
+    is_undiagnosed: bool = False
+    """Whether ``fault`` is only a stand-in because no cause is suspected yet."""
+    template: str = ""
+    """Template of the log line that supports the diagnosis. Empty if there is none."""
 
 
 class Ended(msgspec.Struct, frozen=True, array_like=True):

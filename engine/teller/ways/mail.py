@@ -44,11 +44,12 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
         raise Malformed(f"mail: {plain(str(error))}; write addresses as name@example.com") from None
     domain = sender.rpartition("@")[2]
     # Some mail programs put a thread together by its headers, others by its subject.
-    first = letter.receipt.get("subject") if letter.act is not Act.OPEN else None
+    continues = not _starts_thread(letter)
+    first = letter.receipt.get("subject") if continues else None
     mail["Subject"] = f"Re: {first}" if first else message.subject()
     mail["Message-ID"] = f"<{letter.id}@{domain}>"
     thread = letter.receipt.get("thread")
-    if letter.act is not Act.OPEN and thread:
+    if continues and thread:
         # All of them name the first one, or some programs nest them.
         mail["In-Reply-To"] = mail["References"] = f"<{thread}@{domain}>"
     mail["Date"] = format_datetime(localtime())
@@ -58,6 +59,13 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
         lines.append("(This mail may have come before: it was not certain that it was taken.)")
     mail.set_content("\n".join([message.headline(), "", *lines, ""]))
     return mail
+
+
+def _starts_thread(letter: Letter) -> bool:
+    """Check whether the mail needs its own subject: a new incident or cause must not have the old one."""
+    message = letter.message
+    is_revised = letter.receipt.get("revision", str(message.revision)) != str(message.revision)
+    return letter.act is Act.OPEN or (is_revised and not message.is_storm and not message.is_over)
 
 
 def introduced_as(host: str, address: str) -> str:
@@ -99,10 +107,11 @@ class Mail:
         """
         mail = mail_of(letter, self._smtp.sender or self._to[0], self._to, self._zone)
         refused = await asyncio.to_thread(self._send_now, mail)
-        begins = letter.act is Act.OPEN or "thread" not in letter.receipt
+        begins = _starts_thread(letter) or "thread" not in letter.receipt
         thread = {"thread": letter.id, "subject": letter.message.subject()}
         if not begins:
             thread = {name: letter.receipt[name] for name in ("thread", "subject")}
+        thread["revision"] = str(letter.message.revision)
         return {**thread, **({"refused": refused} if refused else {})}
 
     def _send_now(self, mail: EmailMessage) -> str:

@@ -137,7 +137,7 @@ class Slack:
         return await self._post(letter.message.name, body)
 
     async def _reply(self, letter: Letter) -> dict[str, str]:
-        """Say it below the message; where somebody is needed, in the channel too."""
+        """Reply in the thread. A page, a new incident or a new cause also goes to the channel."""
         if letter.repeats:
             found = await self._find(letter.id, letter.receipt["ts"])
             if found:
@@ -151,7 +151,9 @@ class Slack:
         thread = {
             "channel": place["channel"],
             "thread_ts": place["ts"],
-            "reply_broadcast": message.is_open_page,
+            "reply_broadcast": not message.is_over
+            if letter.act is Act.REPLY
+            else message.is_open_page,
         }
         try:
             said = await self._post(letter.id, {**text, **thread})

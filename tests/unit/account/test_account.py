@@ -494,7 +494,7 @@ def test_what_is_left_to_do_is_told_when_it_is_over() -> None:
     (message,) = board.step(Situation(2_000, "shop", "00", 0, ended=over), (), 2_000)
 
     assert message.headline().endswith(
-        "It is over; unless that is done: renew the password or key, and give it to the service."
+        "It is over. If nobody has fixed the cause: renew the password or key, and give it to the service."
     )
 
 
