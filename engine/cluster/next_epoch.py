@@ -18,7 +18,8 @@ from engine.cluster.fleet_edits import edited as apply_edits
 from engine.cluster.fleet_edits import ordered_edits
 from engine.cluster.fleet_manifest import Manifest, ServiceSpec, ordered_fleet
 from engine.cluster.genesis import Genesis, Member
-from engine.cluster.people import with_people
+from engine.cluster.join_tokens import fleet_with_node
+from engine.cluster.people import KeyIssuer, with_people
 from engine.cluster.policy import Rules, ordered_rules
 from engine.cluster.policy_in_force import Amendments, newcomer
 from engine.codec import Malformed
@@ -36,7 +37,9 @@ from engine.vocabulary import (
     Enrolled,
     Expired,
     Invited,
+    JoinTokenCreated,
     Moved,
+    NodeJoined,
     Replaced,
     Sighted,
     Upgraded,
@@ -66,6 +69,8 @@ Order = (
     | Moved
     | Invited
     | Accepted
+    | JoinTokenCreated
+    | NodeJoined
 )
 """What a person may order for the next epoch."""
 Change = Order | Sighted | Expired
@@ -89,7 +94,7 @@ class Ordered:
         self.catalogue = catalogue_of(constitution)
         require_known(self.catalogue)
         self.period = period
-        self.ordered: list[Order | Seen] = []
+        self.ordered: list[Order | Seen | KeyIssuer] = []
         """Those that count, and what agents have seen, in the log's order."""
         self.first = 0
         """The entry that ordered the first change; 0 while there is none."""
@@ -97,7 +102,9 @@ class Ordered:
         self.used = {*used, *constitution.author_keys().values()}
         """Every key that anybody ever had or was to have: none of them may come back."""
 
-    def resume(self, ordered: Iterable[Order | Seen], first: int, used: Iterable[bytes]) -> None:
+    def resume(
+        self, ordered: Iterable[Order | Seen | KeyIssuer], first: int, used: Iterable[bytes]
+    ) -> None:
         """Go on with what was counted in this epoch before."""
         self.ordered, self.first = list(ordered), first
         self.used.update(used)
@@ -107,7 +114,7 @@ class Ordered:
     @property
     def orders(self) -> list[Order]:
         """What operators ordered."""
-        return [it for it in self.ordered if not isinstance(it, Seen)]
+        return [it for it in self.ordered if not isinstance(it, Seen | KeyIssuer)]
 
     @property
     def pending(self) -> dict[AgentId, Replaced]:
@@ -185,7 +192,7 @@ class Ordered:
         """What will have been changed since the founding when the next epoch begins."""
         due = self.ordered_so_far
         due = msgspec.structs.replace(due, joined=(*due.joined, *self.joining))
-        return with_people(due, self.orders, self.expired)
+        return with_people(due, self.ordered, self.expired)
 
     @property
     def ordered_so_far(self) -> Amendments:
@@ -201,6 +208,10 @@ class Ordered:
                     due = msgspec.structs.replace(due, fleet=ordered_fleet(it.fleet), joined=())
                 case Edited():
                     due = msgspec.structs.replace(due, fleet=fleet_after(it, due), joined=())
+                case JoinTokenCreated() if due.fleet is None:
+                    due = msgspec.structs.replace(due, fleet=ordered_fleet(it.founding))
+                case NodeJoined():
+                    due = msgspec.structs.replace(due, fleet=fleet_after_join(it, due), joined=())
                 case _:
                     pass
         if due.catalogue == self.catalogue:
@@ -237,6 +248,16 @@ def fleet_after(edited: Edited, due: Amendments) -> Manifest:
     # A charter has no fleet before one is ordered; then the order brings the founders' along.
     founding = due.fleet if due.fleet is not None else ordered_fleet(edits.fleet)
     return apply_edits(due.fleet_in(founding), edits.edits)
+
+
+def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
+    """Return the fleet that is due, with the services of the node that ``joined``.
+
+    Raises:
+        Malformed: the node cannot add these services.
+    """
+    assert due.fleet is not None, "the order for a join token brings the fleet into the charter"
+    return fleet_with_node(due.fleet_in(due.fleet), joined, due.join_tokens[joined.token].mode)
 
 
 def newcomer_in(sighted: Sighted) -> ServiceSpec:

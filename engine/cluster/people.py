@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from engine.cluster.policy_in_force import Amendments, Invitation, Posted
+from engine.cluster.policy_in_force import Amendments, Invitation, JoinToken, Posted
 from engine.vocabulary import (
     Accepted,
     Appointed,
@@ -12,17 +12,36 @@ from engine.vocabulary import (
     Dismissed,
     Enrolled,
     Invited,
+    JoinTokenCreated,
     Moved,
+    NodeJoined,
+    Post,
 )
 
 
-def with_people(
+class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="key-issuer"):
+    """The author of the order that gave ``name`` a key. It follows that order among an epoch's changes."""
+
+    SINCE = 4
+    name: AuthorId
+    issuer: AuthorId
+    """An operator, or the join token that a node used."""
+
+
+def with_people(  # noqa: C901 -- one case for each order
     due: Amendments, orders: Iterable[object], expired: Collection[AuthorId]
 ) -> Amendments:
     """``due`` after what ``orders`` say of people, without invitations that have ``expired``."""
     speakers, duties, posts = dict(due.speakers), dict(due.duties), dict(due.posts)
-    invitations = dict(due.invitations)
-    places = dict(due.places)
+    invitations, tokens = dict(due.invitations), dict(due.join_tokens)
+    places, issuers = dict(due.places), dict(due.issuers)
+
+    def void(names: Iterable[AuthorId]) -> None:
+        """Remove the invitations and join tokens among ``names``; a key that was accepted stays."""
+        for name in [it for it in names if it in invitations or it in tokens]:
+            for held in (invitations, tokens, issuers):
+                held.pop(name, None)
+
     for it in orders:
         match it:
             case Appointed(duty=None):
@@ -32,23 +51,33 @@ def with_people(
             case Enrolled():
                 posts[it.name] = Posted(it.post, it.public_key)
                 places[it.name] = it.place
+            case NodeJoined():
+                posts[it.name] = Posted(Post.HANDS, it.public_key)
+                places[it.name] = it.name
             case Moved():
                 places[it.name] = it.place
             case Invited():
                 invitations[it.name] = Invitation(it.public_key, it.duty, it.until_ms)
+            case JoinTokenCreated():
+                tokens[it.name] = JoinToken(it.public_key, it.mode, it.until_ms)
+            case KeyIssuer():
+                issuers[it.name] = it.issuer
             case Accepted() if it.name in invitations:
                 duties[it.name] = invitations.pop(it.name).duty
             case Dismissed():
-                for held in (speakers, duties, posts, invitations, places):
+                for held in (speakers, duties, posts, invitations, tokens, places, issuers):
                     held.pop(it.name, None)
+                void(name for name, issuer in issuers.items() if issuer == it.name)
             case _:
                 pass
+    void(expired)
     return msgspec.structs.replace(
         due,
         speakers=speakers,
         duties=duties,
         posts=posts,
-        # Who accepted in time is no guest any more.
-        invitations={name: it for name, it in invitations.items() if name not in expired},
+        invitations=invitations,
+        join_tokens=tokens,
+        issuers=issuers,
         places={name: place for name, place in places.items() if place},
     )

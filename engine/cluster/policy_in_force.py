@@ -35,6 +35,14 @@ class Invitation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     until_ms: int
 
 
+class JoinToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A reusable key that can add new nodes, and nothing else."""
+
+    public_key: bytes
+    mode: Policy
+    until_ms: int
+
+
 class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """What operators and agents changed since the founding; None where nothing did."""
 
@@ -51,13 +59,24 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     invitations: dict[AuthorId, Invitation] = {}
     places: dict[AuthorId, str] = {}
     """Where agents, hands and watchers stand, where that is not the engine's own machine."""
+    join_tokens: dict[AuthorId, JoinToken] = {}
+    """From format 4 on."""
+    issuers: dict[AuthorId, AuthorId] = {}
+    """By holder of a key, the operator or join token that issued the key. From format 4 on."""
+
+    @property
+    def expiring(self) -> dict[AuthorId, int]:
+        """Return when each invitation and join token expires, in Unix milliseconds."""
+        invited = {name: it.until_ms for name, it in self.invitations.items()}
+        return invited | {name: it.until_ms for name, it in self.join_tokens.items()}
 
     @property
     def keys(self) -> dict[AuthorId, bytes]:
         """The key of everyone who may sign something by these."""
         posted = {name: it.public_key for name, it in self.posts.items()}
         invited = {name: it.public_key for name, it in self.invitations.items()}
-        return {**self.speakers, **posted, **invited}
+        tokens = {name: it.public_key for name, it in self.join_tokens.items()}
+        return {**self.speakers, **posted, **invited, **tokens}
 
     def fleet_in(self, founding: Manifest) -> Manifest:
         """The fleet in force, in a cluster founded with ``founding``."""

@@ -103,5 +103,9 @@ def key_of(
     if author in constitution.operators:
         return constitution.operators[author], Scope.OPERATOR
     amendments = amendments_of(constitution)
-    known = amendments.invitations.get(author) or amendments.posts.get(author)
+    known = (
+        amendments.invitations.get(author)
+        or amendments.posts.get(author)
+        or amendments.join_tokens.get(author)
+    )
     return (known.public_key if known is not None else awaited(name), Scope.GUEST)
