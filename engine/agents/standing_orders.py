@@ -42,8 +42,8 @@ def due(
             yield Lapsed(timed.operator, timed.order.command)
     if council.law.fold >= Altered.SINCE:
         yield from _altered(council, window, now_ms)
-        for name, invited in amendments_of(council.genesis).invitations.items():
-            if now_ms >= invited.until_ms:
+        for name, until_ms in amendments_of(council.genesis).expiring.items():
+            if now_ms >= until_ms:
                 yield Expired(name)
     for newcomer in window.newcomers:
         if now_ms - newcomer.since_ms < KNOWN_AFTER_MS:

@@ -18,6 +18,7 @@ from engine.cluster.constitution import (
 from engine.cluster.fleet_edits import ordered_edits
 from engine.cluster.fleet_manifest import ordered_fleet
 from engine.cluster.genesis import ACTUATOR, PROBE, Genesis
+from engine.cluster.join_tokens import NAME_IN_USE, is_node_name
 from engine.cluster.next_epoch import (
     AGAIN,
     USED,
@@ -26,8 +27,10 @@ from engine.cluster.next_epoch import (
     Ordered,
     Seen,
     fleet_after,
+    fleet_after_join,
     newcomer_in,
 )
+from engine.cluster.people import KeyIssuer
 from engine.cluster.policy import ordered_rules
 from engine.codec import Malformed, encode
 from engine.signing import Domain
@@ -45,7 +48,9 @@ from engine.vocabulary import (
     Enrolled,
     Expired,
     Invited,
+    JoinTokenCreated,
     Moved,
+    NodeJoined,
     Replaced,
     Sighted,
     Upgraded,
@@ -72,6 +77,9 @@ MAX_SIGHTINGS = 64
 MAX_OPERATORS = 64
 MAX_POSTS = 256
 MAX_INVITATIONS = 16
+MAX_JOIN_TOKENS = 16
+MAX_JOINS = 16
+"""Nodes that join by token in one epoch. Counted apart from ``MAX_CHANGES``, so that they cannot delay a revocation."""
 TAKEN = "this name is somebody's, or none"
 
 
@@ -94,8 +102,12 @@ class Changes(Ordered):
         else:
             self.ordered.append(change)
         self.first = self.first or number
-        if isinstance(change, Replaced | Appointed | Enrolled | Invited | Accepted):
+        if isinstance(change, Replaced | Accepted):
             self.used.add(change.public_key)
+        elif isinstance(change, Appointed | Enrolled | Invited | JoinTokenCreated | NodeJoined):
+            self.used.add(change.public_key)
+            if self.catalogue.fold >= KeyIssuer.SINCE:
+                self.ordered.append(KeyIssuer(change.name, author))
         return ""
 
     # --- why not --------------------------------------------------------------------------------
@@ -114,7 +126,10 @@ class Changes(Ordered):
         boundary = self.boundary
         if boundary is not None and number > boundary - 2 * self.period:
             return f"an epoch is about to begin; {AGAIN} in that one"
-        if not isinstance(change, Sighted | Expired) and len(self.orders) >= MAX_CHANGES:
+        joins = sum(isinstance(it, NodeJoined) for it in self.orders)
+        if isinstance(change, NodeJoined):
+            return f"{MAX_JOINS} nodes wait for the next epoch" if joins >= MAX_JOINS else ""
+        if not isinstance(change, Sighted | Expired) and len(self.orders) - joins >= MAX_CHANGES:
             return f"{MAX_CHANGES} changes wait for the next epoch"
         return ""
 
@@ -128,6 +143,12 @@ class Changes(Ordered):
             return author in now.agent_keys()
         if isinstance(change, Accepted):
             return author == change.name and author in amendments_of(now).invitations
+        if isinstance(change, NodeJoined):
+            return author == change.token and author in amendments_of(now).join_tokens
+        if self.catalogue.fold >= KeyIssuer.SINCE and any(
+            isinstance(it, Dismissed) and it.name == author for it in self.ordered
+        ):
+            return False  # The key is valid until the epoch ends, but must not issue another one.
         duties = amendments_of(now).duties
         return author in now.operators and duties.get(author, Duty.GOVERN) is Duty.GOVERN
 
@@ -155,6 +176,10 @@ class Changes(Ordered):
                     return self._objection_to_edits(change)
                 case Enrolled() | Invited():
                     return self._objection_to_newcomer(change)
+                case JoinTokenCreated():
+                    return self._objection_to_join_token(change)
+                case NodeJoined():
+                    return self._objection_to_join(change)
                 case Accepted():
                     return self._objection_to_guest(change)
                 case Moved():
@@ -210,7 +235,7 @@ class Changes(Ordered):
         speakers = amendments_of(now).speakers
         if name in (speakers if change.duty is not None else now.operators):
             return TAKEN
-        if name in {*self.due.posts, *self.due.invitations}:
+        if name in {*self.due.posts, *self.due.expiring}:
             return TAKEN
         if len(now.operators) + len(speakers) >= MAX_OPERATORS:
             return f"{MAX_OPERATORS} may sign already; dismiss one first"
@@ -242,11 +267,14 @@ class Changes(Ordered):
         # What agents have seen in this epoch joins after all orders: nobody can change that yet.
         due = self.ordered_so_far
         if due.fleet is None:
-            founding = ordered_fleet(ordered_edits(change.edits).fleet)
-            if self.constitution.manifest not in (founding.digest, founding.digest_in(1)):
-                return "not the fleet that this cluster was founded with"
+            self._require_founding(ordered_edits(change.edits).fleet)
         fleet_after(change, due)
         return ""
+
+    def _require_founding(self, fleet: bytes) -> None:
+        founding = ordered_fleet(fleet)
+        if self.constitution.manifest not in (founding.digest, founding.digest_in(1)):
+            raise Malformed("not the fleet that this cluster was founded with")
 
     def _objection_to_newcomer(self, change: Enrolled | Invited) -> str:
         due, name = self.due, change.name
@@ -277,9 +305,40 @@ class Changes(Ordered):
         return "it stands there already" if stands == change.place else ""
 
     def _objection_to_expiry(self, author: AuthorId, change: Expired) -> str:
-        if change.name not in amendments_of(self.constitution).invitations:
+        if change.name not in amendments_of(self.constitution).expiring:
             return "nobody is invited under this name"
         return "this agent has said so" if Seen(author, change) in self.ordered else ""
+
+    # --- from format 4 on -------------------------------------------------------------------------
+
+    def is_name_free(self, name: AuthorId) -> bool:
+        """Check whether no key holder and no node has ``name``, in this epoch or the next."""
+        due, now = self.due, self.constitution
+        used = {ACTUATOR, PROBE, *now.author_keys(), *self.operators, *due.keys}
+        services = due.fleet.service if due.fleet is not None else ()
+        nodes = {*due.places.values(), *(spec.place for spec in services)}
+        return is_node_name(name) and name not in used and name not in nodes
+
+    def _objection_to_join_token(self, change: JoinTokenCreated) -> str:
+        due = self.due
+        if not self.is_name_free(change.name):
+            return NAME_IN_USE
+        if len(due.join_tokens) >= MAX_JOIN_TOKENS:
+            return f"there are {MAX_JOIN_TOKENS} join tokens already; revoke one first"
+        if due.fleet is None or change.founding:
+            self._require_founding(change.founding)
+        return self._objection_to_holder(change.name, change.public_key, change.claim)
+
+    def _objection_to_join(self, change: NodeJoined) -> str:
+        due = self.due
+        if change.token not in due.join_tokens:
+            return "this join token is revoked or has expired"
+        if not self.is_name_free(change.name):
+            return NAME_IN_USE
+        if len(due.posts) >= MAX_POSTS:
+            return f"there are {MAX_POSTS} nodes already; remove one first"
+        fleet_after_join(change, self.ordered_so_far)
+        return self._objection_to_holder(change.name, change.public_key, change.claim)
 
     def following(self, charter: Genesis) -> "Changes":
         """The changes of the next epoch: none yet, and no key of this one may come back."""

@@ -12,6 +12,7 @@ import msgspec
 
 from engine.cluster.charter import Change, Changes, Charter, Order, Seen
 from engine.cluster.genesis import Genesis
+from engine.cluster.people import KeyIssuer
 from engine.codec import Malformed, encode
 from engine.consensus.clients import submission_in
 from engine.consensus.committee import Committee
@@ -27,7 +28,7 @@ class Kept(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     """What a ledger's file remembers of its epochs, so that it need not be read from the start."""
 
     charters: tuple[Charter, ...] = ()
-    pending: tuple[Order | Seen, ...] = ()
+    pending: tuple[Order | Seen | KeyIssuer, ...] = ()
     first: int = 0
     used: tuple[bytes, ...] = ()
 

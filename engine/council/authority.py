@@ -36,8 +36,10 @@ from engine.vocabulary import (
     Explained,
     Frozen,
     Invited,
+    JoinTokenCreated,
     Lapsed,
     Moved,
+    NodeJoined,
     Noted,
     Opened,
     Operation,
@@ -81,6 +83,8 @@ class Office(Enum):
     """Sees from outside what users get."""
     GUEST = auto()
     """Holds a one-time key, and may only put his own in its place."""
+    JOIN_TOKEN = auto()
+    """A reusable key that can only add new nodes."""
 
 
 OFFICE_OF: dict[type[Operation], Office] = {
@@ -132,6 +136,8 @@ OFFICE_OF: dict[type[Operation], Office] = {
     Enrolled: Office.OPERATOR,
     Moved: Office.OPERATOR,
     Invited: Office.OPERATOR,
+    JoinTokenCreated: Office.OPERATOR,
+    NodeJoined: Office.JOIN_TOKEN,
     Accepted: Office.GUEST,
 }
 SPOKEN: frozenset[type[Operation]] = frozenset({Acknowledged, Remarked})
@@ -174,6 +180,8 @@ def office_of(author: AuthorId, genesis: Genesis) -> Office | None:
         return _OFFICE_AT[amendments.posts[author].post]
     if author in amendments.invitations:
         return Office.GUEST
+    if author in amendments.join_tokens:
+        return Office.JOIN_TOKEN
     if author in genesis.operators:
         return Office.OPERATOR
     if any(member.id == author for member in genesis.agents):

@@ -33,7 +33,9 @@ from engine.vocabulary import (
     Enrolled,
     Expired,
     Invited,
+    JoinTokenCreated,
     Moved,
+    NodeJoined,
     Policy,
     Replaced,
     Sighted,
@@ -62,7 +64,7 @@ def _subject_of(change: Change) -> str:
             return change.service
         case Arranged():
             return "fleet"
-        case Appointed() | Dismissed():
+        case Appointed() | Dismissed() | JoinTokenCreated() | NodeJoined():
             return change.name
         case Upgraded():
             return "format"

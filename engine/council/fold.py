@@ -61,8 +61,10 @@ from engine.vocabulary import (
     Explained,
     Frozen,
     Invited,
+    JoinTokenCreated,
     Lapsed,
     Moved,
+    NodeJoined,
     Noted,
     Opened,
     Operation,
@@ -212,6 +214,8 @@ class Council(Docket):
             case Replaced() | Configured() | Arranged() | Appointed() | Dismissed() | Upgraded():
                 epochs.changed(self, operation, submission.epoch)
             case Edited() | Enrolled() | Moved() | Invited() | Accepted() | Expired():
+                epochs.changed(self, operation, submission.epoch)
+            case JoinTokenCreated() | NodeJoined():
                 epochs.changed(self, operation, submission.epoch)
             case Sighted():
                 if self.manifest.spec(operation.service) is not None:

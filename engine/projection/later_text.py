@@ -24,8 +24,10 @@ from engine.vocabulary import (
     Expired,
     Explained,
     Invited,
+    JoinTokenCreated,
     Lapsed,
     Moved,
+    NodeJoined,
     Outdated,
     Paused,
     Remarked,
@@ -65,7 +67,9 @@ Newest = (
     | Enrolled
     | Expired
     | Invited
+    | JoinTokenCreated
     | Moved
+    | NodeJoined
     | Outdated
     | Told
 )
@@ -133,7 +137,7 @@ def _describe_newest(operation: Newest) -> str:  # noqa: C901 -- one line an ope
             )
             return f"{operation.kind}{f': {facts}' if facts else ''}"
         case Expired():
-            return f"the invitation of {operation.name} is over"
+            return f"the invitation or join token {operation.name} has expired"
         case Edited():
             return f"{_edits_in_words(operation)}, from the next epoch on"
         case Enrolled():
@@ -144,6 +148,13 @@ def _describe_newest(operation: Newest) -> str:  # noqa: C901 -- one line an ope
         case Invited():
             until = clock_in_words(operation.until_ms)
             return f"{operation.name} is invited until {until} UTC, to {operation.duty}"
+        case JoinTokenCreated():
+            until = clock_in_words(operation.until_ms)
+            return f"join token {operation.name} adds nodes until {until} UTC, in mode {operation.mode}"
+        case NodeJoined():
+            return (
+                f"node {operation.name} joins with token {operation.token}, from the next epoch on"
+            )
         case Accepted():
             return f"{operation.name} signs with a key of his own, from the next epoch on"
         case _:

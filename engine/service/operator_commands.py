@@ -32,6 +32,7 @@ from engine.vocabulary import (
     AuthorId,
     Duty,
     Frozen,
+    NodeJoined,
     Refused,
     Signed,
     Submission,
@@ -132,13 +133,18 @@ class BackChannel:
             case (Accepted(),):
                 invited = amendments_of(constitution).invitations.get(author)
                 return invited.public_key if invited is not None else None
+            case (NodeJoined(),):
+                token = amendments_of(constitution).join_tokens.get(author)
+                if token is None or self._clock.unix_ms() >= token.until_ms:
+                    return None
+                return token.public_key
             case _:
                 return constitution.operators.get(author)
 
     def _why_no_guest(self, submission: Submission) -> str:
         """Why a key will not take the place of a one-time one: the council would ignore it without a word."""
         match submission.operations:
-            case (Accepted() as accepted,):
+            case (Accepted() | NodeJoined() as accepted,):
                 changes = self._replay.council.changes
                 return changes.objection(
                     self._replay.council.sequence_number + 1,

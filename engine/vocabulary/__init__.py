@@ -74,6 +74,7 @@ from engine.vocabulary.names import (
     ServiceName,
     Value,
 )
+from engine.vocabulary.node_joins import JoinTokenCreated, NodeJoined
 from engine.vocabulary.orders import (
     Accepted,
     Acknowledged,
@@ -180,10 +181,12 @@ __all__ = [
     "Hypothesis",
     "IncidentKey",
     "Invited",
+    "JoinTokenCreated",
     "Knob",
     "Knows",
     "Lapsed",
     "Moved",
+    "NodeJoined",
     "Noted",
     "Opened",
     "Operation",

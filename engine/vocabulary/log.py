@@ -33,6 +33,7 @@ from engine.vocabulary.findings import (
     Worse,
 )
 from engine.vocabulary.names import AgentId, AuthorId, Digest, IncidentKey
+from engine.vocabulary.node_joins import JoinTokenCreated, NodeJoined
 from engine.vocabulary.orders import (
     Accepted,
     Acknowledged,
@@ -109,6 +110,8 @@ Operation = (
     | Enrolled
     | Moved
     | Invited
+    | JoinTokenCreated
+    | NodeJoined
     | Accepted
 )
 

@@ -10,6 +10,7 @@ from engine.cluster.catalogues import NEWEST
 from engine.cluster.certificate import plan_digest
 from engine.cluster.fleet_manifest import Permit
 from engine.cluster.genesis import ACTUATOR, PROBE
+from engine.cluster.join_tokens import NodeServices
 from engine.cluster.policy import Rules
 from engine.codec import encode
 from engine.council.authority import OFFICE_OF, Office
@@ -49,14 +50,17 @@ from engine.vocabulary import (
     Frozen,
     IncidentKey,
     Invited,
+    JoinTokenCreated,
     Lapsed,
     Moved,
+    NodeJoined,
     Noted,
     Opened,
     Operation,
     OutcomeKind,
     Outdated,
     Paused,
+    Policy,
     Post,
     Probed,
     Proposed,
@@ -164,6 +168,19 @@ def is_apart(court: Court) -> None:
     court.say(OPERATOR, Enrolled(court.command(), NORTH, Post.HANDS, *court.key_of(NORTH), "north"))
     court.say(OPERATOR, court.edited(AT_NORTH))
     court.say(OPERATOR, Invited(court.command(), ANA, *court.key_of(ANA), Duty.RESPOND, 9))
+    court.begin_epoch()
+
+
+TOKEN = AuthorId("token")
+
+
+def token_created(court: Court) -> JoinTokenCreated:
+    held = court.key_of(TOKEN)
+    return JoinTokenCreated(court.command(), TOKEN, *held, Policy.ASK, 9, encode(MANIFEST))
+
+
+def has_token(court: Court) -> None:
+    court.say(OPERATOR, token_created(court))
     court.begin_epoch()
 
 
@@ -300,9 +317,15 @@ TABLE: dict[type[Operation], Row] = {
         lambda c, a: Invited(c.command(), ANA, *c.key_of(ANA), Duty.ANSWER, 9),
         (OPERATOR,),
     ),
+    JoinTokenCreated: Row(nothing, lambda c, a: token_created(c), (OPERATOR,)),
+    NodeJoined: Row(
+        has_token,
+        lambda c, a: NodeJoined(TOKEN, NORTH, *c.key_of(NORTH), encode(NodeServices())),
+        (TOKEN,),
+    ),
     Accepted: Row(is_apart, lambda c, a: Accepted(ANA, *c.key_of(ANA, "ana herself")), (ANA,)),
 }
-EVERYONE = (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH, ANA, STRANGER)
+EVERYONE = (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH, ANA, TOKEN, STRANGER)
 
 
 def court_with_everything() -> Court:
