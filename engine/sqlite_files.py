@@ -21,6 +21,17 @@ def reading(path: Path, most: int) -> Generator[sqlite3.Connection]:
         yield database
 
 
+def is_disk_error(error: BaseException) -> bool:
+    """Check whether SQLite failed because the disk is full or failing, rather than because the file is damaged."""
+    code = getattr(error, "sqlite_errorcode", 0) & 0xFF
+    return code in {sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR}
+
+
+def disk_error_message(path: Path, error: BaseException) -> str:
+    """Return the message for a file that could not be opened because of its disk."""
+    return f"{path}: cannot write the file: {error}. Free space on its disk or repair the disk, and keep the file."
+
+
 def bound(database: sqlite3.Connection, most: int) -> None:
     """Have no row of over ``most`` bytes read or written, and nothing that is no plain table.
 

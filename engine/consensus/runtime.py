@@ -341,8 +341,8 @@ class ReplicaRuntime:
                 case Compact():
                     # Votes are all that a machine without power has of an entry: they are only
                     # forgotten once the ledger holds it for good.
-                    self._store.sync()
-                    self._votes.replace(effect.records)
+                    await self._room.finish(self._store.sync)
+                    await self._room.finish(partial(self._votes.replace, effect.records))
                 case Serve():
                     frame = self._server.answer(effect.first, effect.limit)
                     await self._say(f"pbft.{self._agent}.{effect.peer}", frame)
@@ -377,7 +377,8 @@ class ReplicaRuntime:
         if records:
             await self._room.write(partial(self._votes.append, records))
         if entries:
-            self._store.append(entries, self._clock.monotonic_ns())
+            received_ns = self._clock.monotonic_ns()
+            await self._room.finish(partial(self._store.append, entries, received_ns))
 
     async def _tell(self, effect: Execute) -> None:
         """Tell everyone of an entry that the ledger holds."""

@@ -1,7 +1,13 @@
 """How whoever has no vote follows the log: entries that prove themselves, in sequence, sealed."""
 
 import asyncio
+import sqlite3
+from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+import structlog
 
 from engine.clock import Clock
 from engine.cluster.genesis import Genesis
@@ -11,6 +17,7 @@ from engine.consensus.commit_certificate import Seal, Unproven, check_entry, sea
 from engine.consensus.committee import Committee, OtherEpoch, Refused
 from engine.consensus.epochs import Epochs
 from engine.consensus.messages import Status, Vote, decode_packet
+from engine.ledger.gaps import Gap
 from engine.ledger.sqlite import SqliteLedger
 from engine.ports import Bus
 from engine.signing import Verifier
@@ -20,8 +27,17 @@ MOST_AHEAD = 64
 """Entries kept that came before the one that is next."""
 LOOK_EVERY_S = 0.25
 FETCH_ENTRIES = 64
+MAX_UNSAVED_BYTES = 64 << 20
+"""Verified entries that wait in memory while the ledger cannot be written: some 50,000 in a swarm of five."""
+MAX_ENTRIES_PER_TURN = 256
+"""Entries that are saved or reattached before other tasks get their turn."""
+ALARM_AFTER_TURNS = 60
+"""How long writes may fail, or missing entries may not arrive, before people are paged: 15 s. It is counted in
+turns of ``LOOK_EVERY_S``, so that a process that was paused does not page."""
 _STAMP = 8
 """Bytes before each Status on the bus: its sender's clock."""
+
+log = structlog.get_logger()
 
 
 class Follower:
@@ -103,9 +119,42 @@ class Follower:
         ids = self._epochs.committee.ids
         return [*(ids[place] for place in places), *sorted(self._further)]
 
+    @property
+    def is_behind(self) -> bool:
+        """Whether more than f agents, and so an honest one, report later entries."""
+        return len(set(self.ahead())) > self._epochs.committee.f
+
+    @property
+    def is_current(self) -> bool:
+        """Whether enough agents have reported their heads to know that no entry is missing."""
+        return len(self._statuses) >= self._epochs.committee.quorum and not self.is_behind
+
+
+class LedgerFault(NamedTuple):
+    """Why a follower's ledger is incomplete, and what the operator can do."""
+
+    why: str
+    remedy: str
+
+
+class _Receipt(NamedTuple):
+    """A verified entry, and when it was first received."""
+
+    entry: Entry
+    received_ns: int
+    received_ms: int
+
+
+def _size_of(entry: Entry) -> int:
+    return sum(map(len, entry.batch)) + sum(map(len, entry.commits))
+
 
 class LedgerFollower:
-    """Follows the log over the bus into a ledger of its own."""
+    """Follows the log over the bus into a ledger of its own.
+
+    While the ledger cannot be written, verified entries are still passed on, so that an outage still pages
+    somebody. They wait in memory and the write is retried. If the process ends first, they are fetched again.
+    """
 
     def __init__(
         self,
@@ -118,7 +167,7 @@ class LedgerFollower:
         *,
         name: str = "engine",
     ) -> None:
-        """Append what is verified to ``store``, then hand it to ``on_entry`` with its receipt."""
+        """Append each verified entry to ``store``, and pass it to ``on_entry`` once, with its receipt."""
         committee = Committee(genesis, verifier)
         self._bus = bus
         self._store = store
@@ -129,24 +178,97 @@ class LedgerFollower:
         self._core = Follower(Epochs(committee, head=store.head, kept=store.epochs.kept()))
         self._sealed = store.seal.sequence_number if store.seal is not None else -1
         self._asked = 0
+        self._unsaved: deque[_Receipt] = deque()
+        self._unsaved_bytes = 0
+        self._undelivered: deque[_Receipt] = deque()
+        self._write_error = ""
+        self._failing_turns = 0
+        self._stalled_turns = 0
+        self._gap = self._find_gap()
+        self.is_complete = False
+        """False from the start, a failed write or a fault, until the ledger has all that the agents have."""
+        self.received_ms = 0
+        """Unix time at which the entry that was passed on last was first received."""
 
     @property
     def sealed(self) -> bool:
         """Whether a quorum has confirmed that the ledger ends where it ends here."""
         return self._sealed == self._core.head[0]
 
+    @property
+    def fault(self) -> LedgerFault | None:
+        """What people must be paged for: writes keep failing, or missing entries do not arrive."""
+        if self._failing_turns >= ALARM_AFTER_TURNS:
+            effect = (
+                "it has stopped following the agents, so new incidents page nobody"
+                if self._is_full
+                else "it keeps new entries in memory, and stops reporting incidents when that is full"
+            )
+            return LedgerFault(
+                f"the engine cannot write its ledger ({self._write_error}): {effect}",
+                f"free space on the disk of {self._store.path.parent}, or repair the disk; "
+                "the engine then stores the entries by itself",
+            )
+        if self._stalled_turns < ALARM_AFTER_TURNS:
+            return None
+        missing = self._gap or f"entries after {self._core.head[0]} are missing"
+        return LedgerFault(
+            f"the engine cannot follow the ledger, so new incidents page nobody: {missing} "
+            "and no agent has sent a copy",
+            "check that the agents run and can reach the engine; "
+            "if they no longer have the entries, restore a backup",
+        )
+
+    @property
+    def _is_full(self) -> bool:
+        return self._unsaved_bytes >= MAX_UNSAVED_BYTES
+
     async def run(self) -> None:
         """Follow until cancelled."""
         for agent in self._agents:
             await self._bus.subscribe(f"ledger.{agent}", self._announced)
             await self._bus.subscribe(f"head.{agent}", self._said)
+        if self._gap is not None:
+            log.warning("ledger_gap_found", first=self._gap.first, last=self._gap.last)
         seen = self._core.head[0]
         while True:
             await asyncio.sleep(LOOK_EVERY_S)
+            self._save()
+            self._reattach()
+            self._check_progress()
             # Whoever moved since the last look is being told; whoever did not has missed something.
-            if self._core.head[0] == seen:
+            if self._core.head[0] == seen and not self._is_full:
                 await self._fetch()
             seen = self._core.head[0]
+
+    def _check_progress(self) -> None:
+        is_waiting = (self._gap is not None or self._core.is_behind) and not self._is_full
+        self._stalled_turns = self._stalled_turns + 1 if is_waiting else 0
+        self._failing_turns = self._failing_turns + 1 if self._write_error else 0
+        if self._unsaved or self._gap is not None or self.fault is not None:
+            self.is_complete = False
+        elif self._core.is_current and self._store.next_detached(0) is None:
+            self.is_complete = True
+
+    def _find_gap(self) -> Gap | None:
+        """Return the entries that are missing between the head and the next detached entry."""
+        due = self._core.head[0] + 1
+        row = self._store.next_detached(due)
+        return None if row is None or row.number == due else Gap(due, row.number - 1)
+
+    def _reattach(self) -> None:
+        """Verify and take the detached entries that follow the head."""
+        for _ in range(MAX_ENTRIES_PER_TURN):
+            due = self._core.head[0] + 1
+            row = self._store.next_detached(due)
+            if row is None or row.number != due or self._is_full:
+                break
+            with suppress(Malformed):
+                self._take(decode(row.entry, Entry))
+            if self._core.head[0] < due:
+                self._gap = Gap(due, due)  # The stored copy is damaged: an agent has to send it.
+                return
+        self._gap = self._find_gap()
 
     async def _fetch(self) -> None:
         ahead = self._core.ahead()
@@ -157,27 +279,66 @@ class LedgerFollower:
             await self._bus.publish(f"fetch.{self._name}", encode(asked))
 
     def _announced(self, _subject: str, payload: bytes) -> None:
-        received_ns = self._clock.monotonic_ns()
         try:
             announced = decode(payload, Announced)
         except Malformed:
             self._core.refused += 1
             return
-        if entries := self._core.offer(announced.entry):
-            self._store.append(entries, received_ns)
-        for entry in entries:
+        self._take(announced.entry)
+
+    def _take(self, offered: Entry) -> None:
+        if self._is_full:
+            return  # It is fetched again once the ledger can be written.
+        now = (self._clock.monotonic_ns(), self._clock.unix_ms())
+        for entry in self._core.offer(offered):
+            receipt = _Receipt(entry, *self._first_received(entry, now))
+            self._unsaved.append(receipt)
+            self._unsaved_bytes += _size_of(entry)
+            self._undelivered.append(receipt)
+            self._stalled_turns = 0
+        if not self._write_error:
+            self._save()
+        # From a queue, so that an exception for one entry does not skip the entries after it.
+        while self._undelivered:
+            entry, received_ns, self.received_ms = self._undelivered.popleft()
             self._on_entry(entry, received_ns)
         self._keep_seal()
 
+    def _first_received(self, entry: Entry, now: tuple[int, int]) -> tuple[int, int]:
+        """Return the receipt times of ``entry``. An entry in a gap is no newer than the entry after the gap."""
+        try:
+            row = self._store.next_detached(entry.sequence_number)
+        except sqlite3.Error as error:
+            log.warning("receipt_time_not_read", entry=entry.sequence_number, why=str(error))
+            return now
+        return now if row is None else (row.received_ns, row.received_ms)
+
+    def _save(self) -> None:
+        """Append the unsaved entries, oldest first. After a failure, the next turn of ``run`` retries."""
+        for _ in range(min(len(self._unsaved), MAX_ENTRIES_PER_TURN)):
+            entry, received_ns, received_ms = self._unsaved[0]
+            try:
+                self._store.append((entry,), received_ns, received_ms)
+            except (OSError, sqlite3.Error) as error:
+                if not self._write_error:
+                    log.error("ledger_not_written", entry=entry.sequence_number, why=str(error))
+                self._write_error, self.is_complete = str(error), False
+                return
+            self._unsaved.popleft()
+            self._unsaved_bytes -= _size_of(entry)
+            if self._write_error:
+                self._write_error = ""
+                log.warning("ledger_written_again", entry=entry.sequence_number)
+
     @property
     def constitution(self) -> Genesis:
-        """The genesis or the charter by which the next entry counts."""
-        return self._core.constitution
+        """The genesis or the charter by which the entry after the last stored one counts."""
+        return self._store.epochs.constitution
 
     @property
     def executed(self) -> int:
-        """Number of the last entry that was taken."""
-        return self._core.head[0]
+        """Number of the last entry that is stored."""
+        return self._store.head[0]
 
     def _said(self, subject: str, payload: bytes) -> None:
         try:
@@ -190,9 +351,12 @@ class LedgerFollower:
             self._keep_seal()
 
     def _keep_seal(self) -> None:
-        if self.sealed:
+        if self.sealed or self._unsaved:
             return
         seal = self._core.seal()
-        if seal is not None:
+        if seal is None:
+            return
+        # A seal proves only where the ledger ends. The next status of an agent retries the write.
+        with suppress(OSError, sqlite3.Error):
             self._store.keep_seal(seal)
             self._sealed = seal.sequence_number

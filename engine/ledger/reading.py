@@ -17,8 +17,9 @@ from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.evidence import Evidence
 from engine.files import replace_file
-from engine.ledger.archives import Shelf, looking_at
+from engine.ledger.archives import looking_at
 from engine.ledger.export import Export, Written, open_export
+from engine.ledger.gaps import chained_entries, first_gap, has_detached
 from engine.signing import Ed25519Verifier
 from engine.vocabulary import Certificate, Entry
 
@@ -86,7 +87,9 @@ def open_database(path: Path) -> Written:
 
     def parts() -> Iterator[Entry | Seal]:
         with _naming(path), looking_at(path) as (database, shelf):
-            yield from _entries(shelf, Epochs(Committee(genesis, Ed25519Verifier())))
+            yield from chained_entries(shelf, Epochs(Committee(genesis, Ed25519Verifier())))
+            if has_detached(database):
+                raise Malformed(str(first_gap(shelf) or "the engine is still filling a gap in it"))
             seal = _kept(database, "seal", Seal)
             if seal is not None:
                 yield seal
@@ -101,17 +104,6 @@ def _naming(path: Path) -> Generator[None]:
         yield
     except (sqlite3.DatabaseError, Malformed, OverflowError) as error:
         raise Malformed(f"{path}: this is no whole ledger: {error}; take another copy") from None
-
-
-def _entries(shelf: Shelf, epochs: Epochs) -> Iterator[Entry]:
-    for number, row in enumerate(shelf.pages(), 1):
-        entry = decode(_blob(row.entry), Entry)
-        if entry.sequence_number != number:
-            raise Malformed(f"entry {entry.sequence_number} stands where {number} is due")
-        epochs.take(entry)
-        if epochs.head[1] != row.chain:
-            raise Malformed(f"entry {number}: its chain digest is not the one that it makes")
-        yield entry
 
 
 def _kept(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:

@@ -7,6 +7,7 @@ Receipt stamps stand in a column of their own: they serve measurement, and no fo
 
 import sqlite3
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 from engine.clock import Clock, SystemClock
@@ -15,10 +16,10 @@ from engine.codec import Malformed, decode, encode
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs, Kept
-from engine.ledger import archives, shelving
+from engine.ledger import archives, gaps, shelving
 from engine.ledger.archives import Row, Shelf, looking_at
 from engine.signing import Ed25519Verifier, Verifier
-from engine.sqlite_files import bound
+from engine.sqlite_files import bound, disk_error_message, is_disk_error
 from engine.vocabulary import Entry
 
 _SCHEMA = (
@@ -56,27 +57,51 @@ class SqliteLedger:
         *,
         clock: Clock | None = None,
         verifier: Verifier | None = None,
+        detach_after_gap: bool = False,
     ) -> None:
         """Open the ledger of the founding ``genesis`` in the file ``path``, or begin it there.
 
+        With ``detach_after_gap``, a ledger with a gap is opened and ends before the gap (``engine.ledger.gaps``).
+        Only the process that writes the ledger may ask for that.
+
         Raises:
-            LedgerDamaged: the file is torn, tampered with, or of another cluster.
+            LedgerDamaged: the file is torn, tampered with, of another cluster, or cannot be written.
         """
         self._path = path
         self._genesis = genesis
         self._committee = Committee(genesis, verifier or Ed25519Verifier())
         self._clock = clock or SystemClock()
         try:
-            self._database = sqlite3.connect(path, isolation_level=None)
-            bound(self._database, archives.ROW_BYTES)
-            self._database.execute("PRAGMA journal_mode=WAL")
-            self._database.execute("PRAGMA synchronous=NORMAL")
-            self._database.executescript(_SCHEMA)
-            self._check_genesis()
-            self._shelf = Shelf(path, self._database)
-            self._epochs = self._check_head()
+            with ExitStack() as on_failure:
+                self._database = sqlite3.connect(path, isolation_level=None)
+                on_failure.callback(self._database.close)
+                bound(self._database, archives.ROW_BYTES)
+                self._database.execute("PRAGMA journal_mode=WAL")
+                self._database.execute("PRAGMA synchronous=NORMAL")
+                self._database.executescript(_SCHEMA)
+                self._check_genesis()
+                self._shelf = Shelf(path, self._database)
+                if detach_after_gap:
+                    self._detach()
+                self._epochs = self._check_head()
+                self._has_detached = gaps.has_detached(self._database)
+                on_failure.pop_all()
         except sqlite3.DatabaseError as error:
+            if is_disk_error(error):
+                raise LedgerDamaged(disk_error_message(path, error)) from None
             raise self._damaged(f"SQLite says: {error}") from None
+        self._stored_epochs = self._epochs.kept()
+        """The epochs as the file has them: what a failed append goes back to."""
+
+    def _detach(self) -> None:
+        try:
+            gap = gaps.first_gap(self._shelf)
+            (last,) = self._database.execute("SELECT max(sequence_number) FROM entries").fetchone()
+            # The epochs before the gap can only be computed from the first entry on.
+            if gap is not None and (last or 0) > gap.last and not self.begins[0]:
+                gaps.detach(self._shelf, gap, Epochs(self._committee))
+        except Malformed as error:
+            raise self._damaged(str(error)) from None
 
     def _damaged(self, why: str) -> LedgerDamaged:
         return LedgerDamaged(
@@ -126,38 +151,54 @@ class SqliteLedger:
 
     # --- EntryStore ----------------------------------------------------------------------------
 
-    def append(self, entries: Sequence[Entry], received_ns: int) -> None:
-        """Add the next entries, all or none of them.
+    def append(
+        self, entries: Sequence[Entry], received_ns: int, received_ms: int | None = None
+    ) -> None:
+        """Add the next entries, all or none of them. ``received_ms`` is Unix time, by default now.
 
         Raises:
             ValueError: they are not the next ones in sequence.
+            sqlite3.Error: the write failed. The head has not moved, so the call can be repeated.
         """
-        first = self._epochs.head[0] + 1
-        for number, entry in enumerate(entries, first):
+        head = self._epochs.head
+        for number, entry in enumerate(entries, head[0] + 1):
             if entry.sequence_number != number:
                 raise ValueError(
                     f"{self._path}: entry {entry.sequence_number} cannot follow {number - 1}"
                 )
-        revision, received_ms = self._epochs.revision, self._clock.unix_ms()
-        with self._database:
-            self._database.execute("BEGIN IMMEDIATE")
-            for entry in entries:
-                self._epochs.take(entry)
-                row = (*self._epochs.head, encode(entry), received_ns, received_ms)
-                self._database.execute(_INSERT, row)
-            if self._epochs.revision != revision:
-                # What changes the epochs is remembered with its entry, or not at all.
-                kept = encode(self._epochs.kept())
-                self._database.execute("INSERT OR REPLACE INTO meta VALUES ('epochs', ?)", (kept,))
+        if received_ms is None:
+            received_ms = self._clock.unix_ms()
+        revision, kept, has_detached = self._epochs.revision, self._stored_epochs, False
+        try:
+            with self._database:
+                self._database.execute("BEGIN IMMEDIATE")
+                for entry in entries:
+                    self._epochs.take(entry)
+                    row = (*self._epochs.head, encode(entry), received_ns, received_ms)
+                    self._database.execute(_INSERT, row)
+                if self._epochs.revision != revision:
+                    # What changes the epochs is remembered with its entry, or not at all.
+                    kept = self._epochs.kept()
+                    self._database.execute(
+                        "INSERT OR REPLACE INTO meta VALUES ('epochs', ?)", (encode(kept),)
+                    )
+                if self._has_detached:
+                    has_detached = gaps.release(self._database, self._epochs.head[0])
+        except BaseException:
+            self._epochs = Epochs(self._committee, head=head, kept=self._stored_epochs)
+            raise
+        self._stored_epochs, self._has_detached = kept, has_detached
 
     def sync(self) -> None:
         """Have everything that was appended on the disk."""
         # A commit in this mode syncs SQLite's own log, and so all that stands in it before.
         self._database.execute("PRAGMA synchronous=FULL")
-        self._database.execute(
-            "INSERT OR REPLACE INTO meta VALUES ('synced', ?)", (encode(self._epochs.head[0]),)
-        )
-        self._database.execute("PRAGMA synchronous=NORMAL")
+        try:
+            self._database.execute(
+                "INSERT OR REPLACE INTO meta VALUES ('synced', ?)", (encode(self._epochs.head[0]),)
+            )
+        finally:
+            self._database.execute("PRAGMA synchronous=NORMAL")
 
     def read(self, first: int, limit: int) -> Sequence[Entry]:
         """Up to ``limit`` entries from sequence number ``first`` on.
@@ -210,7 +251,7 @@ class SqliteLedger:
                 self._database.execute(
                     "INSERT OR REPLACE INTO meta VALUES (?, ?)", (name, encode(value))
                 )
-        self._epochs = Epochs(self._committee, head=head, kept=kept)
+        self._epochs, self._stored_epochs = Epochs(self._committee, head=head, kept=kept), kept
 
     def archive(self, last: int) -> bool:
         """Move the oldest entries out of the file, if there are enough of them up to ``last``.
@@ -264,6 +305,12 @@ class SqliteLedger:
                 yield self._decode(row.entry), row.received_ms
             first = rows[-1].number + 1
 
+    # --- entries after a gap ---------------------------------------------------------------------
+
+    def next_detached(self, first: int) -> Row | None:
+        """Return the first entry from number ``first`` on that waits behind a gap. It is not verified."""
+        return gaps.next_detached(self._database, first) if self._has_detached else None
+
     # --- the seal --------------------------------------------------------------------------------
 
     def keep_seal(self, seal: Seal) -> None:
@@ -281,7 +328,7 @@ class SqliteLedger:
         self._database.close()
 
 
-def open_ledger(path: Path) -> SqliteLedger:
+def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
     """The existing ledger in a file, with the genesis that it names itself: trust nothing yet.
 
     Raises:
@@ -294,8 +341,10 @@ def open_ledger(path: Path) -> SqliteLedger:
             row = database.execute("SELECT value FROM meta WHERE name='genesis'").fetchone()
         if row is None:
             raise LedgerDamaged(f"{path}: this ledger has no genesis")
-        return SqliteLedger(path, decode(row[0], Genesis))
+        return SqliteLedger(path, decode(row[0], Genesis), detach_after_gap=detach_after_gap)
     except (sqlite3.DatabaseError, Malformed) as error:
+        if is_disk_error(error):
+            raise LedgerDamaged(disk_error_message(path, error)) from None
         raise LedgerDamaged(f"{path}: this is no ledger: {error}") from None
 
 

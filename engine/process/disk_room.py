@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import os
+import sqlite3
 from collections.abc import Callable
 from pathlib import Path
 
@@ -21,6 +22,37 @@ def free_bytes(folder: Path) -> int:
     """What this user may still write there."""
     found = os.statvfs(folder)
     return found.f_bavail * found.f_frsize
+
+
+def _is_full(error: OSError | sqlite3.Error) -> bool:
+    if isinstance(error, OSError):
+        return error.errno in FULL
+    return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_FULL
+
+
+class RetriedWrites:
+    """Writes of whole files that must not stop their caller, and are repeated until they succeed."""
+
+    def __init__(self) -> None:
+        self._failed: dict[str, Callable[[], None]] = {}
+
+    def write(self, name: str, writing: Callable[[], None]) -> None:
+        """Call ``writing`` now, and again later if it fails. It replaces a failed write of the same ``name``."""
+        try:
+            writing()
+        except OSError as error:
+            if name not in self._failed:
+                log.warning("file_not_written", file=name, why=str(error))
+            self._failed[name] = writing
+        else:
+            self._failed.pop(name, None)
+
+    async def run(self) -> None:
+        """Repeat the failed writes until cancelled."""
+        while True:
+            await asyncio.sleep(LOOK_EVERY_S)
+            for name, writing in list(self._failed.items()):
+                self.write(name, writing)
 
 
 class Room:
@@ -46,20 +78,25 @@ class Room:
         """Have ``writing`` done, which leaves nothing behind when it fails, once there is room.
 
         Raises:
-            OSError: it failed for another reason.
+            OSError, sqlite3.Error: it failed for another reason.
         """
+        await self.appears()
+        await self.finish(writing)
+
+    async def finish(self, writing: Callable[[], None]) -> None:
+        """Like ``write``, for work that has begun: the first attempt may use the reserved space."""
         while True:
-            await self.appears()
             try:
                 writing()
-            except OSError as error:
-                if error.errno not in FULL:
+            except (OSError, sqlite3.Error) as error:
+                if not _is_full(error):
                     raise
-                self._say(error.strerror or str(error))
-                await asyncio.sleep(LOOK_EVERY_S)
+                self._say(str(error))
             else:
                 self._found()
                 return
+            await asyncio.sleep(LOOK_EVERY_S)
+            await self.appears()
 
     def _say(self, why: str) -> None:
         if self.is_there:

@@ -42,13 +42,14 @@ def in_words(size: int) -> str:
 
 def trouble_in_words(space: Space, root: str) -> str:
     """What a low disk means for the run in ``root``; empty while there is plenty."""
+    # True wherever the agents run: those on other nodes do not use this disk.
+    effect = (
+        "agents on this node vote on nothing, and repairs stop unless other nodes have a quorum"
+    )
     if space.free < FULL_BYTES:
-        return f"the disk of {root} is full: agents vote on nothing and repair nothing until it has room"
+        return f"the disk of {root} is full: {effect}"
     if bound := bound_of(space):
-        return (
-            f"the disk of {root} has under {in_words(bound)} left: "
-            "when it is full, agents vote on nothing and repair nothing"
-        )
+        return f"the disk of {root} has under {in_words(bound)} left: when it is full, {effect}"
     return ""
 
 

@@ -45,6 +45,7 @@ from engine.council import Happening
 from engine.ledger.charters import read_beginnings, write_charters
 from engine.ledger.replay import Replay
 from engine.paths import RunPaths
+from engine.process.disk_room import RetriedWrites
 from engine.process.release import ask_to_start_anew, release_on_disk, release_running
 from engine.process.supervisor import Child, Supervisor
 from engine.service.order_fates import Fates
@@ -138,6 +139,7 @@ class Replacements:
         self.older: Callable[[], Sequence[AgentId]] = lambda: ()
         """Agents of a release that does not know the newest format."""
         self.fault_budget: Callable[[], int] = lambda: 0
+        self.writes = RetriedWrites()
 
     # --- what the log says ----------------------------------------------------------------------
 
@@ -180,7 +182,7 @@ class Replacements:
         except Malformed:
             return
         if self._note_beginning(began):
-            write_charters(self._paths.charters, self._began)
+            self.writes.write("charters", lambda: write_charters(self._paths.charters, self._began))
             self._hand_over_where_due()
 
     def _note_beginning(self, began: Began) -> bool:

@@ -10,6 +10,8 @@ import os
 import random
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import structlog
@@ -42,6 +44,7 @@ from engine.places.engine_reporter import OwnEyes
 from engine.places.enrolment import Enrolment, awaited_key, keep_word
 from engine.places.report_intake import ReportIntake
 from engine.places.reports import without_moved
+from engine.process.disk_room import RetriedWrites
 from engine.process.garbage_collection import look_seldom
 from engine.process.supervisor import Supervisor
 from engine.process.until import until
@@ -78,6 +81,7 @@ from engine.telemetry.tape import Tape
 from engine.vocabulary import (
     ActedAlone,
     AgentId,
+    Convicted,
     Entry,
     Frozen,
     Knows,
@@ -100,6 +104,11 @@ MAX_TOLD = 8192
 """Trace events that wait for the next state, a tenth of a second away."""
 
 log = structlog.get_logger()
+
+
+def _write_evidence(proof: Convicted, path: Path) -> None:
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    write_proof(evidence_of(proof), path)
 
 
 class Engine:
@@ -145,6 +154,7 @@ class Engine:
         self._projection = Projection(self._council, self._window, resources, self._register)
         self._projection.questions.pages = self._settings.health if self._settings else {}
         self._store = SqliteLedger(paths.engine_ledger, genesis)
+        self._writes = RetriedWrites()
         self._back_channel = BackChannel(
             paths, self._replay, verifier, bus, clock, deployer, drills, knock
         )
@@ -161,6 +171,7 @@ class Engine:
         self._replacements = Replacements(
             paths, self._replay, verifier, supervisor, clock, self._back_channel.bring_in
         )
+        self._replacements.writes = self._writes
         self._back_channel.grant = self._replacements.answer
         self._back_channel.read = Readings(paths, self._replay, verifier, clock).answer
         self._back_channel.join = Enrolment(paths, self._replay, verifier, clock).answer
@@ -209,6 +220,7 @@ class Engine:
                 asyncio.TaskGroup() as tasks,
             ):
                 tasks.create_task(self._follower.run())
+                tasks.create_task(self._writes.run())
                 tasks.create_task(self._watch_fleet())
                 tasks.create_task(self._watch_probe())
                 tasks.create_task(self._show(hub))
@@ -245,8 +257,8 @@ class Engine:
     # --- the log --------------------------------------------------------------------------------
 
     def _taken(self, entry: Entry, _received_ns: int) -> None:
-        """Fold an entry that the follower has verified and stored."""
-        self._replacements.followed(self._fold(entry, self._clock.unix_ms()))
+        """Fold an entry that the follower has verified. The follower stores it as soon as the disk allows."""
+        self._replacements.followed(self._fold(entry, self._follower.received_ms))
         self._snapshots.settle()
 
     def _fold(self, entry: Entry, received_ms: int) -> Sequence[Happening]:
@@ -260,14 +272,15 @@ class Engine:
             if isinstance(happening.operation, ActedAlone) and happening.kind != "ignored":
                 self._places.absences.acted(happening.author, happening.operation)
             if isinstance(happening.operation, Frozen | Thawed) and happening.kind != "ignored":
-                keep_word(self._paths, entry, happening.author)
+                self._writes.write(
+                    "freeze", partial(keep_word, self._paths, entry, happening.author)
+                )
         self._projection.ordered(entry, happenings, received_ms)
         self._snapshots.folded(entry.sequence_number)
         for culprit, proof in self._replay.proofs.items():
             path = self._paths.evidence / f"{culprit}.json"
             if not path.exists():
-                path.parent.mkdir(mode=0o700, exist_ok=True)
-                write_proof(evidence_of(proof), path)
+                self._writes.write(path.name, partial(_write_evidence, proof, path))
         return happenings
 
     def _is_well(self, agent: AgentId) -> bool:
@@ -426,6 +439,7 @@ class Engine:
                 bus_dropped=self._bus.dropped,
                 notices=(
                     *self._folder.notices,
+                    *self._ledger_notices(),
                     *self._runbooks.notices,
                     *self._warnings,
                     *self._edited(),
@@ -443,6 +457,10 @@ class Engine:
             hub.publish(self._shown)
             self._sightings.see(self._shown, self._clock.monotonic_ns())
             await asyncio.sleep(SHOW_EVERY_S)
+
+    def _ledger_notices(self) -> list[str]:
+        fault = self._follower.fault
+        return [] if fault is None else [f"{fault.why}; {fault.remedy}"]
 
     def _edited(self) -> list[str]:
         """What a person must do whose edit of the settings is not ordered yet."""
@@ -550,12 +568,16 @@ class Engine:
             self._sightings.keep_beside(feelings.beside)
             swarm, folder = self._shown.swarm, self._folder
             ready = swarm is not None and swarm.ready
+            ledger, ledger_remedy = self._follower.fault or ("", "")
             await self._informer.tell(
                 replace(
                     situation,
                     ready=ready,
                     disk=folder.trouble,
                     make_room=folder.remedy,
+                    ledger=ledger,
+                    ledger_remedy=ledger_remedy,
+                    entries_missing=not self._follower.is_complete,
                     away=self._places.silent(),
                 )
             )

@@ -123,7 +123,9 @@ def test_what_is_told_of_a_low_disk_changes_seldom(free: int, total: int, bound:
 def test_a_full_disk_is_told_as_what_it_means() -> None:
     assert trouble_in_words(Space(50 * GIB, 100 * GIB), "/run") == ""
     assert "2.0 GiB left" in trouble_in_words(Space(3 * GIB // 2, 100 * GIB), "/run")
-    assert "agents vote on nothing" in trouble_in_words(Space(FULL_BYTES - 1, GIB), "/run")
+    assert "agents on this node vote on nothing" in trouble_in_words(
+        Space(FULL_BYTES - 1, GIB), "/run"
+    )
 
 
 def test_people_are_told_once_until_there_was_room_for_a_while() -> None:
