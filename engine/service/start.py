@@ -122,7 +122,8 @@ def _last_constitution(paths: RunPaths) -> Genesis | None:
     """By which constitution the log went on when the engine was last here; None before the first."""
     if not paths.engine_ledger.exists():
         return None
-    store = open_ledger(paths.engine_ledger)
+    # The first use at a start. A ledger with a gap ends before the gap until the follower has filled it.
+    store = open_ledger(paths.engine_ledger, detach_after_gap=True)
     try:
         return store.epochs.constitution
     finally:

@@ -67,6 +67,7 @@ class OwnAlarms:
         by_kind = {alarm.kind: alarm for alarm in standing}
         self._dead_man, self._low_disk = DeadMan(), LowDisk(alarm=by_kind.get("disk"))
         self._dead = by_kind.get("dead-man")
+        self._disk, self._ledger = by_kind.get("disk"), by_kind.get("ledger")
         self._began_ms: int | None = None
 
     def step(self, situation: Situation, silent_ms: int, now_ms: int) -> tuple[Alarm, ...]:
@@ -91,8 +92,14 @@ class OwnAlarms:
             name = f"dead-man-{situation.at_ms}"
             self._dead = Alarm(name, "dead-man", why, remedy="look: main.py doctor")
         disk = self._low_disk.step(situation.at_ms, situation.disk, situation.make_room)
+        self._disk = disk or (self._disk if situation.entries_missing else None)
+        if situation.ledger:
+            name = self._ledger.id if self._ledger else f"ledger-{situation.at_ms}"
+            self._ledger = Alarm(name, "ledger", situation.ledger, remedy=situation.ledger_remedy)
+        elif not situation.entries_missing:
+            self._ledger = None
         away = map(_silence_of, situation.away)
-        return (*(alarm for alarm in (self._dead, disk) if alarm is not None), *away)
+        return (*filter(None, (self._dead, self._disk, self._ledger)), *away)
 
 
 def _silence_of(away: Away) -> Alarm:

@@ -38,7 +38,7 @@ class Alarm(msgspec.Struct, frozen=True):
 
     id: str
     """Names this alarm for ever: whoever hears it twice can know."""
-    kind: Literal["handed-over", "asks", "dead-man", "violated", "disk"]
+    kind: Literal["handed-over", "asks", "dead-man", "violated", "disk", "ledger"]
     why: str
     incident: str = ""
     attempts: int = 0
@@ -147,6 +147,11 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
     """What is wrong with the run's disk, …"""
     make_room: str = ""
     """… and what to do."""
+    ledger: str = ""
+    """Why the engine cannot write or follow the ledger. Empty if it can."""
+    ledger_remedy: str = ""
+    entries_missing: bool = False
+    """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
     troubles: tuple[Trouble, ...] = ()
     ended: tuple[Ended, ...] = ()
     """The incidents that ended last."""
