@@ -24,6 +24,7 @@ from engine.host_names import host_in
 from engine.ingest import MAX_STRANGERS as MAX_STRANGERS
 from engine.ingest import Ingest, Sinks
 from engine.log_sources import LogSources
+from engine.orchestrators.kubernetes.binding import Kubernetes
 from engine.paths import RunPaths
 from engine.resources.bindings import on_aws, on_this_machine
 from engine.settings import Settings
@@ -39,7 +40,7 @@ from engine.telemetry.process_numbers import ProcessNumbers
 from engine.telemetry.provenance import SentDirectly
 from engine.telemetry.records import Batch, LogRecord, Point, Record, Span
 from engine.telemetry.samples import Observation, StatusSeen
-from engine.telemetry.sender_token import sender_token
+from engine.telemetry.sender_token import agent_token, sender_token
 from engine.telemetry.shedding import Budget
 from engine.telemetry.source_register import SourceRegister
 from engine.telemetry.turns import Place
@@ -96,6 +97,8 @@ class Sources:
         self.register = register or SourceRegister()
         self._sent, self._relayed = Intake(), Intake()
         """What was sent to its own port, and to that of all."""
+        self._sent_with_shared_token = Intake()
+        """Records sent to this agent's own port with the token that every application has."""
         self._numbers = ProcessNumbers()
         self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
         """Of which the settings name a metric: it knows better than the process."""
@@ -104,7 +107,7 @@ class Sources:
         self._budget = Budget(MOST_RECORDS_A_SECOND, BURST_S * MOST_RECORDS_A_SECOND)
         self._lost: dict[str, int] = {}
         """What was counted as lost at the last look, by where."""
-        self._direct = SentDirectly()
+        self._direct, self._direct_with_shared_token = SentDirectly(), SentDirectly()
         self._relays_to = relays_to
         self._settings = settings
         self._paths = paths
@@ -127,6 +130,9 @@ class Sources:
                 names.note_host(settings.host.get(service) or host_in(url), service)
             if settings.promise is not None:
                 names.note_host(settings.promise.host or host_in(settings.promise.url))
+            for service, binding in settings.resources.items():
+                if isinstance(binding, Kubernetes):
+                    names.set_namespace(service, binding.namespace)
         self._fleet_names = names
         self._limits = {
             ((names and names.match(it.service)) or it.service, it.metric): self.register.add(
@@ -229,8 +235,13 @@ class Sources:
                 await doors_open.enter_async_context(relayed(socket, self._take_copy))
             if self._place or not shared:
                 own = self._address(self._place)
+                # On a host of its own, a generated token is known to this process alone.
+                is_shared = shared or doors.token_file or doors.token_variable
                 door = partial(
-                    open_doors, self._sent, token, own, self._clock, names, self.register
+                    open_doors,
+                    self._sent_with_shared_token if is_shared else self._sent,
+                    *(token, own, self._clock, names, self.register),
+                    trusted=(agent_token(self._paths, self._process), self._sent),
                 )
                 tasks.create_task(_keep_open(door, own.port))
             await asyncio.Event().wait()
@@ -298,7 +309,12 @@ class Sources:
             self._read_logs()
             now_ms, sent = self._clock.unix_ms(), self._sent.take(MOST_AT_ONCE)
             self._direct.note(sent, now_ms)
-            copied = self._direct.without(self._relayed.take(MOST_AT_ONCE), now_ms)
+            # Any holder of the shared token can send the same forgery to every agent's port.
+            shared = self._sent_with_shared_token.take(MOST_AT_ONCE)
+            self._direct_with_shared_token.note(shared, now_ms)
+            copied = self._relayed.take(MOST_AT_ONCE)
+            copied = self._direct_with_shared_token.without(copied, now_ms)
+            copied = self._direct.without((*shared, *copied), now_ms)
             self._drained.set()
             self.hear([*self.intake.take(MOST_AT_ONCE), *sent], now_ms, copied)
             self._tell_losses(now_ms)

@@ -1,7 +1,7 @@
 """Does an agent see by itself what is wrong, or was it only told by the relay (pure).
 
 All agents get the relay's copies alike, so whoever forges one is believed by all. What an agent found by
-its own questions, queries and log files, what its orchestrator says, and what was sent to its own port,
+its own questions, queries and log files, what its orchestrator says, and what was sent with its own token,
 nobody else can make up for it. Only on that does the swarm act alone.
 """
 
@@ -64,4 +64,6 @@ def _is_relayed(window: SlidingWindow, anomaly: Anomaly, now_ms: int) -> bool:
     if signal.kind is SignalKind.LOGS:
         lines = window.logs(signal.service, now_ms - LATELY_MS, now_ms)
         return all(line.relayed for line in lines if line.cause)
+    if signal.kind is SignalKind.QUEUE and window.provenance.has_copies(now_ms):
+        return True  # A queue's length is a plain metric, and the window keeps no origin for those.
     return window.provenance.covers(signal, now_ms)

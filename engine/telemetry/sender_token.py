@@ -8,7 +8,7 @@ from engine.files import PRIVATE, replace_file
 from engine.paths import RunPaths
 from engine.stream.token import TOKEN_BYTES, load_or_create_token
 
-__all__ = ["sender_token"]
+__all__ = ["agent_token", "sender_token"]
 
 
 def sender_token(paths: RunPaths, file: str = "", variable: str = "") -> str:
@@ -26,6 +26,15 @@ def sender_token(paths: RunPaths, file: str = "", variable: str = "") -> str:
     if not paths.door_token.exists() or paths.door_token.read_text().strip() != token:
         replace_file(paths.door_token, f"{token}\n", mode=PRIVATE)
     return token
+
+
+def agent_token(paths: RunPaths, agent: str) -> str:
+    """Return the token that makes telemetry at the port of ``agent`` count as first-hand.
+
+    Raises:
+        Malformed: the token file is not private, or has no token in it.
+    """
+    return load_or_create_token(paths.secrets / f"ingest-{agent}.token")
 
 
 def _in_environment(variable: str) -> str:

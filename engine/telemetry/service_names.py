@@ -20,6 +20,7 @@ MOST_PARTS = 4
 """Of a path that are looked at: a registry, its groups and an image are four."""
 MOST_DOMAINS = 64
 """In which services of the fleet answer."""
+MAX_NAMESPACE = 63
 MOST_NAMED = 8
 """Names that are said of a fleet in one sentence; of others their number."""
 _RUN = tuple(
@@ -76,6 +77,7 @@ class ServiceNames:
         self._cached: dict[str, ServiceName | None] = {}
         self._hosts: dict[str, ServiceName | None] = {}
         self._domains: dict[str, None] = {}
+        self._namespaces: dict[ServiceName, str] = {}
         for alias, name in sorted(others):
             self.note_host(alias, name)
 
@@ -111,6 +113,20 @@ class ServiceNames:
         if not service or self.match(host.partition(".")[0]) == service:
             self._domains[domain] = None
             self._hosts.clear()
+
+    def set_namespace(self, service: str, namespace: str) -> None:
+        """Record the Kubernetes namespace in which ``service`` runs."""
+        if name := self.match(service):
+            self._namespaces[name] = namespace
+
+    def qualify(self, text: str, namespace: str) -> str:
+        """Return ``text``, or ``text@namespace`` for a workload that only shares a service's name.
+
+        The qualified name matches no service, so the telemetry of staging is not taken for production's.
+        """
+        name = self.match(text)
+        own = self._namespaces.get(name, namespace) if name else namespace
+        return f"{text}@{namespace[:MAX_NAMESPACE]}" if namespace not in ("", own) else text
 
     def match_host(self, host: str) -> ServiceName | None:
         """The service behind a DNS name: the whole of it, else its first label in a domain of the fleet's.

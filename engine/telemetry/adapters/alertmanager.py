@@ -18,6 +18,7 @@ from engine.bounded_json import TooMuch
 from engine.codec import Malformed
 from engine.host_names import is_address
 from engine.telemetry.levels import LEVEL_WORDS
+from engine.telemetry.namespaces import namespace_of
 from engine.telemetry.records import MAX_NAME, Alert, Batch
 from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
@@ -106,12 +107,17 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
             if found.status == "firing":
                 rejected, why = rejected + 1, why or _unjudged(labels, trouble)
             continue
-        service = _service(labels, names)
+        service, subject = _service(labels, names)
+        qualified = names.qualify(service, namespace_of(labels, subject)) if names else service
+        if qualified != service:
+            rejected += 1
+            why = why or f"an alert about {qualified!r}; {service} runs in another namespace"
+            continue
         alert = _alert(found, labels, service)
         if alert is None:
             rejected += 1
             why = why or _objection(labels, service, names)
-            stranger = None if service else _alert(found, labels, _service(labels, None))
+            stranger = None if service else _alert(found, labels, _service(labels, None)[0])
             strangers += [stranger] if stranger is not None and stranger.firing else []
         else:
             alerts.append(alert)
@@ -130,17 +136,17 @@ def _tells_of_no_trouble(labels: Mapping[str, str]) -> bool:
     return urgency.lower() == "none" or LEVEL_WORDS.get(urgency.lower()) in NO_TROUBLE
 
 
-def _service(labels: Mapping[str, str], names: ServiceNames | None) -> str:
-    """The service that ``labels`` mean; empty where they mean none."""
+def _service(labels: Mapping[str, str], names: ServiceNames | None) -> tuple[str, str]:
+    """Return the service that ``labels`` name and the label value that names it, or empty strings."""
     if names is None:
-        return next((labels[key] for key in SERVICE_LABELS if labels.get(key)), "")
+        return next((labels[key] for key in SERVICE_LABELS if labels.get(key)), ""), ""
     for label, value in _naming(labels).items():
         found = names.match_place(value)
         if found is None and _plain(label) in OWN_HOSTS and not is_address(value):
             found = names.match_place(value.partition(".")[0])
         if found is not None:
-            return found
-    return ""
+            return found, value
+    return "", ""
 
 
 def _naming(labels: Mapping[str, str]) -> dict[str, str]:

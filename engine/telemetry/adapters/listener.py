@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager, suppress
 
 import structlog
 from aiohttp import web
+from aiohttp.http import HttpProcessingError
 
 from engine.clock import Clock
 from engine.stream.access import Listen
@@ -56,6 +57,14 @@ MAX_REASONS = 256
 """Different reasons for leaving something out that are told in the log, each once."""
 
 HINT = "nobody has sent anything here"
+_FIRST_BYTES = 4
+_PROTOCOLS = {
+    # The HTTP/2 connection preface (RFC 9113, 3.4) and a TLS handshake record (RFC 8446, 5.1).
+    b"PRI": "a sender uses gRPC or HTTP/2, and this endpoint accepts OTLP over HTTP/1.1 only. "
+    "Set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, or use the collector's otlphttp exporter",
+    b"\x16": "a sender uses TLS, and this endpoint has no certificate. Send OTLP/HTTP (not gRPC) "
+    "to http://, or set certificate and key in [doors]",
+}
 
 log = structlog.get_logger()
 
@@ -73,11 +82,13 @@ class Listener:
         register: SourceRegister | None = None,
         copy: Callable[[SentRequest], None] | None = None,
         budget: Budget | None = None,
+        trusted: tuple[str, Intake] | None = None,
     ) -> None:
         """With the ``names`` of a manifest, senders are told of what names none of its services.
 
         ``register`` is told what comes and what is left out. What is taken is handed to ``copy`` as it
-        came, and ``budget`` says what is refused unread while too much comes.
+        came, and ``budget`` says what is refused unread while too much comes. ``trusted`` is a second
+        token, and the intake for the requests that present it.
         """
         self.intake = intake
         self.turned_away = 0
@@ -85,7 +96,7 @@ class Listener:
         self.shed = 0
         """Of these, what was refused unread while too much came."""
         self.connections_refused = 0
-        self._token = token
+        self._intakes = ((token, intake), *([trusted] if trusted else []))
         self._listen = listen
         self._clock = clock
         self._names = names
@@ -111,7 +122,7 @@ class Listener:
         if self.connections >= most:
             self.connections_refused += 1
             return _Closed()
-        handler = self._server()
+        handler = _Handler(self._server, self._report_wrong_protocol)
         self._heard[handler] = self._now_s()
         return handler
 
@@ -158,6 +169,7 @@ class Listener:
     async def _respond(self, request: web.BaseRequest) -> web.Response:
         path, packed = request.path, bytearray()
         try:
+            intake = self._authorize(request)
             sent = await self._received(request, packed)
             self._heard[request.protocol] = math.inf  # From here on it waits for us.
             async with self._reading_alerts if sent.is_alert else self._reading:
@@ -165,7 +177,7 @@ class Listener:
                 batch = await asyncio.to_thread(read, sent, self._names)
                 if self._budget is not None:
                     self._budget.spend(max(batch.weight, len(batch.records)))
-            if not self.intake.offer(batch, urgent=sent.is_alert):
+            if not intake.offer(batch, urgent=sent.is_alert):
                 raise TurnedAway(503, "too much is waiting; send it again")
         except TurnedAway as reason:
             if self._budget is not None and reason.status == TOO_LARGE:
@@ -181,15 +193,19 @@ class Listener:
         self._tell(batch, path)
         return _taken(SIGNALS.get(path), batch, json=sent.json)
 
-    async def _received(self, request: web.BaseRequest, packed: bytearray) -> SentRequest:
-        """What was sent, as it came, from whoever may send it; its body is put into ``packed``."""
+    def _authorize(self, request: web.BaseRequest) -> Intake:
+        """Return the intake for the token that ``request`` presents, or raise ``TurnedAway``."""
         if not self._listen.answers_to(request.headers.get("Host", "")):
             raise TurnedAway(403, "this host name is not ours; add it to names in [doors]")
-        shown = request.headers.get("Authorization", "").partition(" ")
-        wanted = self._token.encode()
-        known = hmac.compare_digest(shown[2].strip().encode(errors="replace"), wanted)
-        if shown[0].lower() != "bearer" or not known:
-            raise TurnedAway(401, "show the token of this door: Authorization: Bearer TOKEN")
+        scheme, _, shown = request.headers.get("Authorization", "").partition(" ")
+        for token, intake in self._intakes:
+            matches = hmac.compare_digest(shown.strip().encode(errors="replace"), token.encode())
+            if matches and scheme.lower() == "bearer":
+                return intake
+        raise TurnedAway(401, "show the token of this door: Authorization: Bearer TOKEN")
+
+    async def _received(self, request: web.BaseRequest, packed: bytearray) -> SentRequest:
+        """Return the request as it was sent, and put its body into ``packed``."""
         if request.path not in PATHS:
             last = request.path.rpartition("/")[2]
             raise TurnedAway(404, f"no door {last[:40]!r}; there are {', '.join(PATHS)}")
@@ -235,6 +251,15 @@ class Listener:
             self._reasons.add(batch.why)
             log.warning("left_out", door=door, count=batch.rejected, why=batch.why)
 
+    def _report_wrong_protocol(self, why: str) -> None:
+        """Show in ``doctor``, and once in the log, that a sender does not use HTTP/1.1."""
+        self.turned_away += 1
+        for path in SIGNALS:
+            self._sources[path].drop(self._clock.unix_ms(), 1, why)
+        if why not in self._reasons:
+            self._reasons.add(why)
+            log.warning("wrong_protocol", why=why)
+
     def _now_s(self) -> float:
         return self._clock.monotonic_ns() / 1e9
 
@@ -260,6 +285,36 @@ def _taken(signal: otlp.Signal | None, batch: Batch, *, json: bool) -> web.Respo
     return web.Response(body=body, content_type=JSON if json else PROTOBUF)
 
 
+class _Handler(web.RequestHandler):
+    """An HTTP/1.1 connection that reports a sender's wrong protocol instead of a stack trace."""
+
+    def __init__(self, server: web.Server, report: Callable[[str], None]) -> None:
+        loop = asyncio.get_running_loop()
+        super().__init__(server, loop=loop, access_log=None, auto_decompress=False)
+        self._report = report
+        self._first_bytes = b""
+
+    def data_received(self, data: bytes) -> None:
+        self._first_bytes += data[: _FIRST_BYTES - len(self._first_bytes)]
+        super().data_received(data)
+
+    def handle_error(
+        self,
+        request: web.BaseRequest,
+        status: int = 500,
+        exc: BaseException | None = None,
+        message: str | None = None,
+    ) -> web.StreamResponse:
+        if not isinstance(exc, HttpProcessingError):
+            return super().handle_error(request, status, exc, message)
+        known = (why for start, why in _PROTOCOLS.items() if self._first_bytes.startswith(start))
+        why = next(known, "a sender's request is not valid HTTP/1.1")
+        self._report(why)
+        response = web.Response(status=status, text=why)
+        response.force_close()
+        return response
+
+
 class _Closed(asyncio.Protocol):
     """A connection too many."""
 
@@ -277,6 +332,7 @@ async def open_doors(
     register: SourceRegister | None = None,
     copy: Callable[[SentRequest], None] | None = None,
     budget: Budget | None = None,
+    trusted: tuple[str, Intake] | None = None,
 ) -> AsyncGenerator[tuple[Listener, int]]:
     """Open the doors; yields them and the port that they listen on.
 
@@ -291,7 +347,7 @@ async def open_doors(
     if listen.certificate is not None:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(listen.certificate, listen.key)
-    doors = Listener(intake, token, listen, clock, names, register, copy, budget)
+    doors = Listener(intake, token, listen, clock, names, register, copy, budget, trusted)
     loop = asyncio.get_running_loop()
     server = await loop.create_server(doors.protocol, listen.host, listen.port, ssl=context)
     watch = asyncio.create_task(doors.watch())

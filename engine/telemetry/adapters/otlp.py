@@ -38,6 +38,7 @@ from engine.telemetry.adapters.otlp_points import Teller, points
 from engine.telemetry.adapters.otlp_spans import span_of
 from engine.telemetry.adapters.series import Unusable
 from engine.telemetry.records import Batch, Record
+from engine.telemetry.service_names import ServiceNames
 
 if TYPE_CHECKING:
     from google.protobuf.descriptor import Descriptor
@@ -64,7 +65,7 @@ class Signal(StrEnum):
     TRACES = "traces"
 
 
-def read(signal: Signal, body: bytes, *, json: bool) -> Batch:
+def read(signal: Signal, body: bytes, *, json: bool, names: ServiceNames | None = None) -> Batch:
     """The records of one export request.
 
     Raises:
@@ -74,7 +75,7 @@ def read(signal: Signal, body: bytes, *, json: bool) -> Batch:
     try:
         with uncollected():
             request, unclear = _request_in(signal, body, json=json), list[str]()
-            batch = _collect(_WALKS[signal](request, unclear))
+            batch = _collect(_WALKS[signal](request, unclear, names))
             return structs.replace(batch, unclear=tuple(unclear)) if unclear else batch
     except TooMuch as error:
         raise TooMuch(f"OTLP {signal}: {error}; send smaller batches") from None
@@ -149,10 +150,12 @@ def _collect(steps: Iterator[Step]) -> Batch:
     return Batch(tuple(records), rejected, why)
 
 
-def _metrics(request: ExportMetricsServiceRequest, _unclear: list[str]) -> Iterator[Step]:
+def _metrics(
+    request: ExportMetricsServiceRequest, _unclear: list[str], names: ServiceNames | None
+) -> Iterator[Step]:
     for resource in request.resource_metrics:
         yield tuple
-        service, told = service_of(resource.resource), Told(resource.resource)
+        service, told = service_of(resource.resource, names), Told(resource.resource)
         for scope in resource.scope_metrics:
             yield tuple
             teller = Teller(service, told.source_of(scope.scope.name))
@@ -161,10 +164,12 @@ def _metrics(request: ExportMetricsServiceRequest, _unclear: list[str]) -> Itera
                 yield from points(teller, metric)
 
 
-def _logs(request: ExportLogsServiceRequest, unclear: list[str]) -> Iterator[Step]:
+def _logs(
+    request: ExportLogsServiceRequest, unclear: list[str], names: ServiceNames | None
+) -> Iterator[Step]:
     for resource in request.resource_logs:
         yield tuple
-        service = service_of(resource.resource)
+        service = service_of(resource.resource, names)
         for scope in resource.scope_logs:
             yield tuple
             reader = log_lines.LogReader(log_lines.Format.PLAIN, service)
@@ -172,10 +177,12 @@ def _logs(request: ExportLogsServiceRequest, unclear: list[str]) -> Iterator[Ste
                 yield partial(log_of, service, row, reader, unclear)
 
 
-def _traces(request: ExportTraceServiceRequest, _unclear: list[str]) -> Iterator[Step]:
+def _traces(
+    request: ExportTraceServiceRequest, _unclear: list[str], names: ServiceNames | None
+) -> Iterator[Step]:
     for resource in request.resource_spans:
         yield tuple
-        service = service_of(resource.resource)
+        service = service_of(resource.resource, names)
         for scope in resource.scope_spans:
             yield tuple
             for row in scope.spans:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from engine.telemetry.adapters.series import Unusable
 from engine.telemetry.records import MAX_NAME
+from engine.telemetry.service_names import ServiceNames
 
 if TYPE_CHECKING:
     from opentelemetry.proto.common.v1.common_pb2 import AnyValue
@@ -26,17 +27,21 @@ NAMING = (
     ),
 )
 """What says whose telemetry it is, the surest first: a collector that reads files knows no service."""
+NAMESPACE = "k8s.namespace.name"
 
 
-def service_of(resource: "Resource") -> str:
-    """Whose a resource is; empty where nothing says so, or the SDK made a name up."""
+def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
+    """Return the service of ``resource``, or "" if it has none or the SDK made the name up.
+
+    With ``fleet``, a workload in another namespace gets a name that no service has.
+    """
     said = {
         pair.key: pair.value.string_value
         for pair in resource.attributes[:MAX_TOLD]
-        if pair.key in NAMING
+        if pair.key in NAMING or pair.key == NAMESPACE
     }
     names = (said.get(key, "") for key in NAMING)
-    return next(
+    service = next(
         (
             name
             for name in names
@@ -44,6 +49,7 @@ def service_of(resource: "Resource") -> str:
         ),
         "",
     )
+    return fleet.qualify(service, said.get(NAMESPACE, "")) if fleet else service
 
 
 class Told:

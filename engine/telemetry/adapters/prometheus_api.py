@@ -7,7 +7,9 @@ back as ``MAX_BACK_S``. Source: Prometheus documentation, "HTTP API", ``/api/v1/
 
 import asyncio
 import math
+import re
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import aiohttp
 import msgspec
@@ -20,9 +22,11 @@ from engine.stream.token import read_token
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.prometheus_settings import Query, Server
 from engine.telemetry.adapters.series import Unusable, series_name
+from engine.telemetry.namespaces import namespace_of
 from engine.telemetry.records import MAX_NAME, Batch, Point
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.source_register import SourceRegister
+from engine.url_passwords import mask_url_passwords
 
 MAX_ANSWER_BYTES = 16 << 20
 MAX_VALUES = 1_500_000
@@ -36,6 +40,8 @@ REFUSALS = {
     403: "our token may not ask; see token_file",
     404: "there is no /api/v1/query_range; is the URL that of a Prometheus server?",
 }
+MAX_REFUSAL_BYTES = 4096
+_NO_TENANT = re.compile(rb"no org ?id|x-scope-orgid|no tenant", re.IGNORECASE)
 
 
 class _Row(msgspec.Struct):
@@ -56,7 +62,7 @@ class _Answer(msgspec.Struct):
     warnings: list[str] = []
 
 
-def read(body: bytes, query: Query) -> Batch:
+def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
     """The points in the answer to ``query``, by time; those that are no number are left out.
 
     Raises:
@@ -78,7 +84,7 @@ def read(body: bytes, query: Query) -> Batch:
     with uncollected():
         for row in answer.data.result:
             try:
-                points += _points(row, query)
+                points += _points(row, query, names)
             except (Unusable, ValueError) as error:
                 rejected, why = rejected + 1, why or str(error)
             row.values.clear()  # What was decoded makes room for what becomes of it.
@@ -86,13 +92,15 @@ def read(body: bytes, query: Query) -> Batch:
     return Batch(tuple(points), rejected, why)
 
 
-def _points(row: _Row, query: Query) -> list[Point]:
+def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[Point]:
     labels = {k: v for k, v in row.metric.items() if k not in {"__name__", query.service_label}}
     if not row.values:
         raise Unusable("a native histogram; ask for its histogram_quantile or histogram_count")
     service = row.metric.get(query.service_label, "")
     if not service or len(service) > MAX_NAME:
         raise Unusable(f"a series without the label {query.service_label!r}")
+    if names is not None:
+        service = names.qualify(service, namespace_of(row.metric))
     name = series_name(query.metric, labels)
     values = ((t, float(text)) for t, text in row.values)
     return [Point(t, service, name, v, query.values_are) for t, v in values if math.isfinite(v)]
@@ -152,13 +160,14 @@ class PrometheusQueries:
                 allow_redirects=False,
             ) as response:
                 if response.status in REFUSALS:
-                    raise Malformed(f"{self._server.url} refuses us: {REFUSALS[response.status]}")
+                    why = await refusal_reason(response)
+                    raise Malformed(f"{self._server.url} rejected the query: {why}")
                 body = await bounded(response, MAX_ANSWER_BYTES)
             # The largest answer takes a second.
-            batch = await asyncio.to_thread(read, body, query)
+            batch = await asyncio.to_thread(read, body, query, self._names)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
             self.failures += 1
-            self.last_failure = str(error)[:200] or type(error).__name__
+            self.last_failure = mask_url_passwords(str(error))[:200] or type(error).__name__
             self._sources[query].fail(f"{query.promql}: {self.last_failure}")
             return
         if not batch.records and not batch.rejected:
@@ -178,8 +187,27 @@ def headers_of(server: Server) -> dict[str, str]:
     Raises:
         Malformed: its token file cannot be used.
     """
-    path = server.token_file
-    return {"Authorization": f"Bearer {read_token(Path(path), is_ours=False)}"} if path else {}
+    headers = {"X-Scope-OrgID": server.tenant} if server.tenant else {}
+    if server.token_file:
+        if urlsplit(server.url).username is not None:
+            raise Malformed(
+                f"[[prometheus]]: {mask_url_passwords(server.url)} has both a login in its URL and "
+                "a token_file. Remove one of them."
+            )
+        headers["Authorization"] = f"Bearer {read_token(Path(server.token_file), is_ours=False)}"
+    return headers
+
+
+def requires_tenant(body: bytes) -> bool:
+    """Check whether an error body says that the tenant header is missing."""
+    return _NO_TENANT.search(body[:MAX_REFUSAL_BYTES]) is not None
+
+
+async def refusal_reason(response: aiohttp.ClientResponse) -> str:
+    """Return the cause and the fix for a response whose status is in ``REFUSALS``."""
+    if requires_tenant(await response.content.read(MAX_REFUSAL_BYTES)):
+        return "it requires a tenant (X-Scope-OrgID). Set tenant in [[prometheus]]"
+    return REFUSALS[response.status]
 
 
 async def bounded(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:

@@ -1,11 +1,15 @@
 """What to ask Prometheus for (values)."""
 
+from typing import Annotated
+
 import msgspec
 
 from engine.telemetry.records import Kind
 
 COUNTED = ("_total", "_count", "_sum", "_bucket")
 """Endings of counters, by Prometheus' custom."""
+TENANT_PATTERN = r"\A[!-~]{0,1024}\Z"
+"""Printable ASCII without spaces, so that a tenant fits in a header."""
 
 
 class Query(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -35,6 +39,8 @@ class Server(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     step_s: float = 15.0
     token_file: str = ""
     """A 0600 file with the bearer token, where the server wants one."""
+    tenant: Annotated[str, msgspec.Meta(pattern=TENANT_PATTERN)] = ""
+    """The value of the X-Scope-OrgID header, which Mimir and Cortex require."""
 
 
 class Asked(msgspec.Struct, frozen=True):

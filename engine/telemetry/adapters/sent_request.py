@@ -70,7 +70,7 @@ def read(sent: SentRequest, names: ServiceNames | None) -> Batch:
         if sent.is_alert:
             return alertmanager.read(body, names)
         signal = SIGNALS[sent.path]
-        batch = _known(otlp.read(signal, body, json=sent.json), names)
+        batch = _known(otlp.read(signal, body, json=sent.json, names=names), names)
     except TooMuch as error:
         raise TurnedAway(413, str(error)) from None
     except Malformed as error:

@@ -16,6 +16,8 @@ from engine.telemetry.samples import (
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import DETECTION, MANIFEST, PAYMENTS
 from tests.shop_stream import Harm, ShopStream
+from tests.unit.agents.test_backlogs import CALM, window_with
+from tests.unit.agents.test_exception_surges import CATALOG
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 
@@ -99,3 +101,14 @@ def test_an_alert_that_also_came_to_an_agent_itself_is_its_own() -> None:
     window.add(AlertSeen(now_ms, PAYMENTS, "a", firing=True))
 
     assert firsthand(window, PAYMENTS, now_ms)
+
+
+def test_a_queue_that_grows_in_relayed_metrics_is_not_first_hand() -> None:
+    lengths = [*CALM, *(4.0 * place for place in range(24))]
+    window, now_ms = window_with(lengths), 15_000 * (len(lengths) - 1)
+    window.add(HealthSeen(now_ms, CATALOG, HealthAnswer.WELL))
+    assert firsthand(window, CATALOG, now_ms)
+
+    window.add(Relayed(now_ms, "", ""))
+
+    assert is_relayed_only(window, [CATALOG], now_ms)
