@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, NoReturn, Protocol, cast
 
 from engine.cli import CommandError
 from engine.cli.program import INSTALLED, NAME, VERSION, rename_output, unsuitable
+from engine.url_passwords import mask_url_passwords
 
 if TYPE_CHECKING:
     from engine.paths import RunPaths
@@ -584,7 +585,7 @@ def make_drills(paths: "RunPaths") -> "Drills":
 def complain(chosen: str | None, message: str) -> None:
     """Write one line to stderr, without what a terminal would obey: it may quote files and servers of others."""
     name = f"{NAME} {chosen}" if chosen else NAME
-    letters = (it if it.isprintable() else " " for it in message)
+    letters = (it if it.isprintable() else " " for it in mask_url_passwords(message))
     print(f"{name}: {' '.join(''.join(letters).split())}", file=sys.stderr)
 
 

@@ -20,6 +20,7 @@ from engine.cli.finding import Finding, Status
 from engine.cli.program import INSTALLED
 from engine.postmortem.plain import plain as one_line
 from engine.process import server_binaries
+from engine.url_passwords import mask_url_passwords
 
 __all__ = ["Finding", "Status", "add_arguments", "examine", "run", "text_of"]
 
@@ -104,7 +105,7 @@ def text_of(finding: Finding, *, plain: bool) -> str:
     # What services, tools and files say stands in it.
     line = f"{glyph}{finding.status.word:<9}{finding.name:<16} {one_line(finding.detail)}"
     mend = f"{'':{len(glyph)}}{'mend:':<9}{one_line(finding.mend)}"
-    return f"{line}\n{mend}" if finding.mend else line
+    return mask_url_passwords(f"{line}\n{mend}" if finding.mend else line)
 
 
 def examine() -> Iterator[Finding]:

@@ -22,6 +22,7 @@ from engine.resources.bindings import Command, LocalBinding, on_aws, on_this_mac
 from engine.resources.dial_reader import value_of
 from engine.resources.reader import look_at
 from engine.settings import Settings, read_settings
+from engine.telemetry.adapters.prometheus_settings import Server
 
 ANSWER_WITHIN_S = 5.0
 
@@ -41,7 +42,7 @@ def examine_settings(file: Path) -> Iterator[Finding]:
     yield Finding("settings", Status.OK, f"{file}: fleet {manifest.name}, {agents} agents")
     yield from _doors(settings)
     for server in settings.prometheus:
-        yield asyncio.run(_prometheus(server.url))
+        yield asyncio.run(_prometheus(server))
     for log in settings.log:
         if log.path:
             yield _log(log.service, Path(log.path))
@@ -87,23 +88,28 @@ def _listens(host: str, port: int) -> bool:
         return False
 
 
-async def _prometheus(url: str) -> Finding:
+async def _prometheus(server: Server) -> Finding:
+    """Send a query with the same credentials as the agents."""
     import aiohttp
 
-    asked = f"{url.rstrip('/')}/api/v1/query"
+    from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, refusal_reason
+
+    url = server.url
+    query_url = f"{url.rstrip('/')}/api/v1/query"
     try:
         timeout = aiohttp.ClientTimeout(total=ANSWER_WITHIN_S)
         async with (
-            aiohttp.ClientSession(timeout=timeout) as session,
-            session.post(asked, data={"query": "1"}) as response,
+            aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session,
+            session.post(query_url, data={"query": "1"}, allow_redirects=False) as response,
         ):
-            if response.status in {200, 401, 403}:
-                word = "answers" if response.status == 200 else "answers, and wants a token"
-                return Finding("Prometheus", Status.OK, f"{url} {word}")
+            if response.status == 200:
+                return Finding("Prometheus", Status.OK, f"{url} answers")
             why = f"status {response.status}"
-    except (aiohttp.ClientError, TimeoutError, OSError) as error:
+            if response.status in REFUSALS:
+                why += f": {await refusal_reason(response)}"
+    except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
         why = str(error) or type(error).__name__
-    return Finding("Prometheus", Status.MISSING, f"{url}: {why}", f"curl {asked}?query=1")
+    return Finding("Prometheus", Status.MISSING, f"{url}: {why}", f"curl {query_url}?query=1")
 
 
 def _log(service: str, path: Path) -> Finding:

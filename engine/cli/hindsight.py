@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import os
+import re
 import sys
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -81,6 +82,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a 0600 file with a bearer token for the server",
     )
     parser.add_argument(
+        "--tenant",
+        default="",
+        metavar="ID",
+        help="send this tenant as X-Scope-OrgID, which Mimir and Cortex require (default: none)",
+    )
+    parser.add_argument(
         "--releases",
         type=Path,
         action="append",
@@ -139,6 +146,8 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
+    from engine.telemetry.adapters.prometheus_settings import TENANT_PATTERN
+
     try:
         parts = urlsplit(args.prometheus)
     except ValueError:
@@ -150,6 +159,11 @@ def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
     if "@" in parts.netloc:
         raise CommandError(
             "--prometheus: leave the password out; --token-file names a token", exit_code=2
+        )
+    if not re.match(TENANT_PATTERN, args.tenant):
+        raise CommandError(
+            f"--tenant: {args.tenant[:80]!r} is not a tenant ID. Use ASCII without spaces.",
+            exit_code=2,
         )
     if args.label and not args.label.isidentifier():
         raise CommandError(
@@ -202,10 +216,10 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     brought = Brought(args.releases, args.pages)
     # The settings name it too, and may be used from another folder.
     token_file = str(Path(args.token_file).absolute()) if args.token_file else ""
-    server = Server(args.prometheus, (), token_file=token_file)
+    server = Server(args.prometheus, (), token_file=token_file, tenant=args.tenant)
     cache = platformdirs.user_cache_path("incident-commander") / "hindsight"
-    # One address may have many tenants, each with a token.
-    kept = Kept(cache, server.url + server.token_file)
+    # One address may have many tenants, each with its own data.
+    kept = Kept(cache, server.url + server.token_file + server.tenant)
     try:
         span = kept.begin(args.label, Stretch(since_s, until_s))
     except OSError as error:
@@ -423,7 +437,7 @@ def _settings(
         if (bound := limit_of(signal[1], top))
     ]
     known = (server.url, server.token_file, past.services, past.calls, permille)
-    fleet = Watched(*known, noisy(found), restarted(starts, found, told), limits)
+    fleet = Watched(*known, noisy(found), restarted(starts, found, told), limits, server.tenant)
     return settings_text(fleet, plan)
 
 

@@ -17,7 +17,7 @@ from engine.hindsight import asked as questions
 from engine.hindsight.answers import Series, names_in, objection_in, series_in
 from engine.hindsight.asked import Asked, Plan, Stretch, halves
 from engine.hindsight.kept import IN_HALVES, LEFT_OUT, MOST_ANSWER_BYTES, Kept
-from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of
+from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
 from engine.telemetry.adapters.prometheus_settings import Server
 
 __all__ = ["Past", "gather"]
@@ -111,6 +111,10 @@ class _Asking:
             if not answer.is_busy or wait_s is None:
                 break
             await asyncio.sleep(min(LONGEST_WAIT_S, answer.after_s or wait_s))
+        if requires_tenant(answer.body):
+            raise Malformed(
+                f"{self._url} requires a tenant (X-Scope-OrgID). Name it with --tenant."
+            )
         if answer.status in LOGIN:
             raise Malformed(f"{self._url} does not answer (status {answer.status}): {_BEHIND}")
         if answer.status in REFUSALS:

@@ -121,6 +121,7 @@ class Watched(NamedTuple):
     restarted: Mapping[str, int] = {}
     """Services that were started anew without harm, by how often."""
     limits: Sequence[Limit] = ()
+    tenant: str = ""
 
 
 def settings_text(fleet: Watched, plan: Plan) -> str:
@@ -134,6 +135,8 @@ def _metrics(fleet: Watched, plan: Plan) -> Iterator[str]:
     yield f"[[prometheus]]\nurl = {toml(fleet.url)}"
     if fleet.token_file:
         yield f"token_file = {toml(fleet.token_file)}"
+    if fleet.tenant:
+        yield f"tenant = {toml(fleet.tenant)}"
     yield "query = ["
     for it in plan.queries:
         row = {
