@@ -70,6 +70,11 @@ def blame(history: History, ranking: Ranking, page: Page | None, onset_s: float)
         ),
         key=lambda each: -each.score,
     )
+    # One release may be listed for each region or retry. Its rows must not compete with each other.
+    best: dict[tuple[str, str], Blame] = {}
+    for each in weighed:
+        best.setdefault((each.change.service, each.change.ref), each)
+    weighed = list(best.values())
     ref = NONE
     if weighed:
         nobody = NOBODY + (0.0 if _EXPIRED.isdisjoint(symptoms) else NAMED)

@@ -7,8 +7,9 @@ import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-__all__ = ["Order", "moment_s", "order_of", "zone_in"]
+__all__ = ["Order", "moment_s", "order_of", "zone_in", "zone_suffix"]
 
 _HOURS = {
     "z": 0, "utc": 0, "gmt": 0, "wet": 0, "west": 1, "bst": 1, "cet": 1, "mez": 1, "cest": 2, "mesz": 2, "eet": 2,
@@ -31,6 +32,8 @@ _MONTHS = {
 _OFFSET = re.compile(
     r"(?:\b(?:utc|gmt))?\s*([+-])(\d\d?):?(\d\d)?(?:\s*\([\w ]+\))?$", re.IGNORECASE
 )
+_DECIMAL_OFFSET = re.compile(r"([+-])(\d\d?)\.(5|25|75)0?$")
+_ZONE_NAME = re.compile(r"\b[A-Z][A-Za-z]+(?:/[A-Z][\w+-]+){1,2}$")
 _CLOCK = re.compile(
     r"(?<![\d.:/-])(\d\d?)(?::(\d\d)(?::(\d\d)(?:[.,]\d+)?)?|\.(\d\d)(?=$|\s)|(?=\s*[ap]\.?m\b))"
     r"(?:\s*([ap])\.?m\b\.?)?",
@@ -83,9 +86,35 @@ def zone_in(text: str) -> tzinfo | None:
     return None if hours is None else timezone(timedelta(hours=hours))
 
 
+def zone_suffix(text: str) -> str | None:
+    """Return the zone in a column title as a suffix that ``moment_s`` reads, or None if it is unknown.
+
+    An offset wins over an abbreviation: ``IST +5.5`` gives ``+05:30``.
+    """
+    text = text.strip().replace("−", "-")
+    if _named_zone(text) is not None:
+        return text
+    if decimal := _DECIMAL_OFFSET.search(text):
+        return f"{decimal[1]}{int(decimal[2]):02}:{round(60 * float('.' + decimal[3]))}"
+    if text.lower() in ("local", "local time"):
+        return ""
+    zone = zone_in(text)
+    return None if zone is None else f"{datetime(2000, 1, 1, tzinfo=zone):%z}"
+
+
+def _named_zone(name: str) -> tzinfo | None:
+    try:
+        return ZoneInfo(name) if _ZONE_NAME.fullmatch(name) else None
+    except (ZoneInfoNotFoundError, OSError, ValueError):
+        return None
+
+
 def moment_s(text: str, order: Order, zone: tzinfo | None) -> float | None:
     """Unix seconds; ``zone`` (None: this machine's) counts where ``text`` names none. None: it is no time."""
     text = " ".join(text.split())
+    rest, _, last = text.rpartition(" ")
+    if rest and (named := _named_zone(last)):
+        text, zone = rest, named
     try:
         return _of_number(float(text.replace(",", ".")), zone)
     except ValueError:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from engine import bounded_json
 from engine.codec import Malformed
-from engine.hindsight.moments import moment_s, order_of, zone_in
+from engine.hindsight.moments import moment_s, order_of, zone_suffix
 from engine.hindsight.tellings import Telling
 from engine.telemetry.context import Change
 from engine.telemetry.service_names import ServiceNames
@@ -28,6 +28,12 @@ BEGAN = (
     "released_on", "published_at", "merged_at", "committed_at", "finished_at", "release_date", "start_date",
     "timestamp", "time", "date_time", "datetime", "date", "at", "when", "t",
 )  # fmt: skip
+RELEASED = (
+    "deployed_at", "deployed_on", "deployed", "released_at", "released_on", "published_at", "published_on",
+    "published", "release_date", "started_at", "started_on", *BEGAN,
+)  # fmt: skip
+"""A release counts from when it went live. In GitHub's API, ``created_at`` is the date of its commit."""
+ENVIRONMENT = ("environment", "environment_name", "env", "deployment_environment", "stage")
 ENDED = (
     "resolved_at",
     "resolved_on",
@@ -55,7 +61,7 @@ RELEASE = (
     "image",
     "id",
 )
-KNOWN = frozenset({*BEGAN, *ENDED, *SERVICE, *TITLE, *RELEASE})
+KNOWN = frozenset({*RELEASED, *ENDED, *SERVICE, *TITLE, *RELEASE})
 MOST_ROWS = 20_000
 MOST_VALUES = 2_000_000
 MOST_ABOVE = 20
@@ -64,10 +70,17 @@ MOST_TITLE = 200
 _SIGNS = re.compile(r"[^a-z0-9]+")
 _HUMPS = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
 _OF_ZONE = re.compile(
-    r"(.+?)[\s_(\[]+((?:UTC|GMT)?(?:[+-]\d\d?(?::?\d\d)?)?|[A-Z]{3,4})[)\]]*", re.IGNORECASE
+    r"(.+?)(?:\s*[(\[]([^()\[\]]+)[)\]]|[\s_]+((?:UTC|GMT)?[+-]\d\d?(?::?\d\d)?|[A-Z]{3,4}))",
+    re.IGNORECASE,
 )
-"""A title that says whose clock its column is by: ``Created On (UTC)``."""
+"""A title that names the time zone of its column: ``Created On (UTC)``, ``Created At (CDT -5)``."""
 _HAS_ZONE = re.compile(r"(?:Z|[+-]\d\d:?\d\d|[A-Z]{3,4})$")
+_ABBREVIATION = re.compile(r"[A-Z]{2,4}T|\w+/[\w/+-]+")
+_NOT_PRODUCTION = re.compile(
+    r"(?:^|_)(?:stag(?:e|ing)|stg|dev(?:elop(?:ment)?)?|test(?:ing)?|qa|uat|sandbox|preview|review"
+    r"|integration|acceptance|(?:pre|non)_?prod(?:uction)?)\d*(?:_|$)"
+)
+_NEVER_DEPLOYED = frozenset({"skipped", "queued", "pending", "waiting", "blocked", "rejected"})
 _CLOCK_ONLY = re.compile(r"\d\d?:\d\d(?::\d\d)?(?:\s*[ap]\.?m\.?)?", re.IGNORECASE)
 Row = Mapping[str, object]
 
@@ -102,7 +115,7 @@ def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
     Raises:
         Malformed: no row can be used.
     """
-    rows = list(_rows(text))
+    rows, left_out = _of_production(list(_rows(text)))
     began, notes = _times(rows, BEGAN, zone)
     found = []
     for row, from_s, to_s in zip(rows, began, _times(rows, ENDED, zone)[0], strict=True):
@@ -110,7 +123,7 @@ def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
             title = _words(_first(row, TITLE)) or "an incident"
             service = names.match(_words(_first(row, SERVICE))) or ""
             found.append(Telling(title, service, from_s, max(from_s, to_s or from_s), is_page=True))
-    return Pages(sorted(found, key=lambda it: it.from_s), notes)
+    return Pages(sorted(found, key=lambda it: it.from_s), (*left_out, *notes))
 
 
 def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Releases:
@@ -119,16 +132,39 @@ def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Releases:
     Raises:
         Malformed: no row can be used.
     """
-    rows = list(_rows(text))
-    times, notes = _times(rows, BEGAN, zone)
+    rows, left_out = _of_production(list(_rows(text)))
+    times, notes = _times(rows, RELEASED, zone)
+    if unreleased := sum(map(_is_unreleased, rows)):
+        notes += (f"{unreleased} of {len(rows)} rows are drafts or were never deployed.",)
     found = []
     for row, at_s in zip(rows, times, strict=True):
-        if at_s is not None:
+        if at_s is not None and not _is_unreleased(row):
             written = _words(_first(row, SERVICE))
             ref = _words(_first(row, RELEASE)) or "a release"
             summary = _words(_first(row, TITLE))
             found.append(Change(at_s, "deploy", ref, names.match(written) or written, summary))
-    return Releases(sorted(found, key=lambda it: it.at_s), notes)
+    return Releases(sorted(found, key=lambda it: it.at_s), (*left_out, *notes))
+
+
+def _of_production(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
+    """Return ``rows`` without those of staging and test environments, and a note that counts them.
+
+    A table that has only such rows is kept whole, because the user chose that environment.
+    """
+    kept = [
+        it for it in rows if not _NOT_PRODUCTION.search(_plain(_words(_first(it, ENVIRONMENT))))
+    ]
+    if len(kept) == len(rows):
+        return rows, ()
+    if not kept:
+        return rows, ("No row is from a production environment, so all rows are used.",)
+    note = f"{len(rows) - len(kept)} of {len(rows)} rows are not from production and were left out."
+    return kept, (note,)
+
+
+def _is_unreleased(row: Row) -> bool:
+    status = _plain(_words(_first(row, ("status", "state"))))
+    return status in _NEVER_DEPLOYED or _words(row.get("draft", "")).lower() == "true"
 
 
 def _times(
@@ -143,7 +179,7 @@ def _times(
     order = order_of(cells)
     times = [moment_s(it, order, zone) if it else None for it in cells]
     missing = sum(it is None for it in times)
-    if keys is BEGAN and missing == len(times):
+    if keys is not ENDED and missing == len(times):
         written = next(filter(None, cells), "")
         if written:
             raise Malformed(f"{written!r} is no time; write it as in 2026-05-01 14:33")
@@ -194,10 +230,16 @@ def _plainly_named(row: Mapping[str, object]) -> Row:
     for title, value in row.items():
         key = _plain(title)
         of_zone = None if key in KNOWN else _OF_ZONE.fullmatch(title.strip())
-        if of_zone and _plain(of_zone[1]) in (*BEGAN, *ENDED) and zone_in(of_zone[2]):
-            key = _plain(of_zone[1])
-            if value and not _HAS_ZONE.search(str(value).strip()):
-                value = f"{value} {of_zone[2]}"
+        if of_zone and _plain(of_zone[1]) in (*RELEASED, *ENDED):
+            zone = zone_suffix(of_zone[2] or of_zone[3])
+            if zone is None and of_zone[2] and _ABBREVIATION.fullmatch(of_zone[2]):
+                raise Malformed(
+                    f"the time zone in the column {title.strip()!r} is unknown or ambiguous. "
+                    "Write its offset or its name, as in (UTC+05:30) or (Asia/Kolkata)."
+                )
+            key = key if zone is None else _plain(of_zone[1])
+            if zone and value and not _HAS_ZONE.search(str(value).strip()):
+                value = f"{value} {zone}"
         named.setdefault(key, value)
     return named
 
@@ -244,7 +286,7 @@ def _titles_of(text: str) -> tuple[str, int]:
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
         for place, cells in zip(range(MOST_ABOVE), records, strict=False):
             titles = _plainly_named(dict.fromkeys(cells)).keys()
-            if len(titles & KNOWN) > best and titles & set(BEGAN):
+            if len(titles & KNOWN) > best and titles & set(RELEASED):
                 best, found = len(titles & KNOWN), (separator, place)
     if found is None:
         raise Malformed(f"no row of titles with a time, such as {', '.join(BEGAN[:3])} or time")

@@ -143,3 +143,9 @@ def test_another_bound_is_seen_whatever_stands_beside_it(
     file: str, before: str, after: str
 ) -> None:
     assert Risk.BOUND in read_diff(f"-{before}\n+{after}", [file], "").risks
+
+
+def test_a_release_that_is_listed_for_two_regions_does_not_compete_with_itself() -> None:
+    rows = [Change(ONSET_S - ago_s, "deploy", "v2", "pay") for ago_s in (50, 40)]
+
+    assert blamed(rows) == blamed(rows[1:]) == "v2"
