@@ -3,6 +3,7 @@
 It is taken from a folder, or by its name from huggingface.co once; later searches ask nobody.
 """
 
+import os
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -36,6 +37,8 @@ class Encoder:
         Raises:
             Malformed: the extra is not installed, or this is no such model.
         """
+        # onnxruntime reads this at import; without it, it queues usage events for upload.
+        os.environ["ORT_DISABLE_TELEMETRY"] = "1"
         try:
             import onnxruntime
             from tokenizers import Tokenizer
@@ -93,6 +96,7 @@ def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> En
 
 def _fetched(name: str, tell: Callable[[str], None]) -> Path:
     """The folder of the model called ``name``, on this machine from the first time on."""
+    os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
     try:
         from huggingface_hub import hf_hub_download
         from huggingface_hub.utils import logging

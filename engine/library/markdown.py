@@ -17,6 +17,8 @@ _FRONT = re.compile(
     r"\A\s*(?P<mark>---|\+\+\+)[ \t]*\n(?P<head>.*?)\n(?P=mark)[ \t]*(?:\n|\Z)", re.DOTALL
 )
 _FIELD = re.compile(r"(?P<name>[A-Za-z][\w .-]{0,40}?)[ \t]*:(?:[ \t]+(?P<value>.*))?")
+_ENTRY_START = re.compile(r"\n(?=[^\s\]#-])")
+_BLOCK_SCALAR = re.compile(r"[>|][-+1-9]{0,2}(?:[ \t]+#.*)?")
 _HEADING = re.compile(r" {0,3}#{1,6}[ \t]+(?P<text>.+)")
 _HTML_HEADING = re.compile(r"<h1[^>]*>(?P<text>.*?)</h1>", re.IGNORECASE | re.DOTALL)
 _UNDERLINE = re.compile(r" {0,3}(?:=+|-{3,})[ \t]*")
@@ -109,25 +111,31 @@ def _toml(head: str) -> dict[str, list[str]]:
 def _yaml(head: str) -> dict[str, list[str]]:
     """Plain fields and lists of plain values: what front matter consists of, and no more of YAML."""
     fields: dict[str, list[str]] = {}
-    name = ""
-    for line in head.split("\n"):
-        item = line.strip()
-        if name and item.startswith("- "):
-            fields[name].append(_unquoted(item[2:]))
-            continue
-        field = _FIELD.fullmatch(line.rstrip())
-        if field is None:
-            continue
-        name, value = field["name"].lower(), (field["value"] or "").strip()
-        inner = value[1:-1].split(",") if value[:1] == "[" and value[-1:] == "]" else [value]
-        fields[name] = [it for it in map(_unquoted, inner) if it]
+    for entry in _ENTRY_START.split(head):
+        first, *rest = entry.split("\n")
+        if field := _FIELD.fullmatch(first.rstrip()):
+            fields[field["name"].lower()] = _yaml_values((field["value"] or "").strip(), rest)
     return fields
+
+
+def _yaml_values(first: str, rest: Sequence[str]) -> list[str]:
+    """Return the values of a field whose text starts with ``first`` and continues in ``rest``."""
+    lines = [it.strip() for it in rest if it.strip()]
+    if _BLOCK_SCALAR.fullmatch(first):
+        return [" ".join(lines)] if lines else []
+    lines = [it for it in (first, *lines) if it and not it.startswith("#")]
+    if lines and lines[0].startswith("- "):
+        return [_unquoted(it[2:]) for it in lines if it.startswith("- ")]
+    value = " ".join(lines)
+    inner = value[1:-1].split(",") if value[:1] == "[" and value[-1:] == "]" else [value]
+    return [it for it in map(_unquoted, inner) if it]
 
 
 def _unquoted(value: str) -> str:
     value = value.strip()
     if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'":
-        return value[1:-1]
+        escaped = "''" if value[0] == "'" else '\\"'
+        return value[1:-1].replace(escaped, value[0])
     return value.split(" #")[0].strip()
 
 

@@ -188,3 +188,15 @@ def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Pat
 
     assert "A disk is full" in ended.stdout
     assert f"a/b: {hub} cannot be reached or refuses it; name a folder" in ended.stderr
+
+
+def test_onnxruntime_is_imported_with_its_telemetry_switched_off(tmp_path: Path) -> None:
+    (tmp_path / "onnxruntime.py").write_text(
+        "import os, sys; print(os.environ.get('ORT_DISABLE_TELEMETRY')); sys.exit()"
+    )
+    program = "from engine.library.encoder import Encoder; Encoder(None, '')"
+    environment = {"PYTHONPATH": f"{tmp_path}{os.pathsep}{MAIN.parent}"}
+
+    printed = subprocess.check_output((sys.executable, "-c", program), env=environment, text=True)
+
+    assert printed == "1\n"
