@@ -25,6 +25,8 @@ MAX_BYTES = 16 << 10
 """A line for each key of both, four times over."""
 MAX_DOTS = 256
 """Few keys are dots, and the time to read a name grows with the square of those in it."""
+UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
+"""Windows PowerShell starts the files that it writes with one of these."""
 
 
 def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict[str, str]:
@@ -38,7 +40,7 @@ def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict
             data = file.read(MAX_BYTES + 1)
         if len(data) > MAX_BYTES or data.count(b".") > MAX_DOTS:
             raise BadKeymap(f"{path}: longer than any list of keys; remove what is none")
-        content = tomllib.loads(data.decode("utf-8-sig"))
+        content = tomllib.loads(data.decode("utf-16" if data[:2] in UTF16_MARKS else "utf-8-sig"))
     except OSError as error:
         raise BadKeymap(f"{path}: cannot read the keys: {error.strerror}") from None
     except BadKeymap:

@@ -85,15 +85,18 @@ def _scenes(
     args: argparse.Namespace, fleet: "Manifest", settings: "Settings"
 ) -> tuple["Day", list["OwnScene | UsualScene"]]:
     """The day that the file describes, and those of its scenes that are wanted."""
+    from engine.toml_files import toml_text
     from lab.day.scenes import read_day, scenes_of
 
     try:
-        day = read_day(args.file.read_text(encoding="utf-8-sig", errors="replace"))
+        day = read_day(toml_text(args.file))
         scenes = scenes_of(day, fleet, settings)
     except OSError as error:
         raise CommandError(f"{args.file}: {error.strerror}", exit_code=2) from None
     except Malformed as error:
-        raise CommandError(f"{args.file}: {error}", exit_code=2) from None
+        raise CommandError(
+            f"{args.file}: {str(error).removeprefix(f'{args.file}: ')}", exit_code=2
+        ) from None
     names = [it.name for it in scenes]
     unknown = [it for it in args.only if it not in names]
     if unknown:

@@ -1,6 +1,5 @@
 """What happens on an ordinary day, scene by scene: the owner's own from a file, and what every fleet has (pure)."""
 
-import tomllib
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import Annotated
@@ -12,6 +11,7 @@ from engine.codec import Malformed
 from engine.resources.bindings import on_this_machine
 from engine.settings import Settings
 from engine.telemetry.adapters.promise import entry_of
+from engine.toml_files import parsed
 from engine.vocabulary import Knob
 
 Name = Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9_-]{0,39}\Z")]
@@ -125,9 +125,7 @@ def read_day(text: str) -> Day:
         Malformed: it is wrong; says where and what to do.
     """
     try:
-        return msgspec.convert(tomllib.loads(text), Day)
-    except tomllib.TOMLDecodeError as error:
-        raise Malformed(f"no TOML: {error}") from None
+        return msgspec.convert(parsed(text), Day)
     except msgspec.ValidationError as error:
         raise Malformed(f"{error}; see docs/drills.md for the form") from None
 
