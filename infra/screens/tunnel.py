@@ -45,6 +45,12 @@ PLUGIN_PAGE = (
 ANSWER = "AWS_SSM_START_SESSION_RESPONSE"
 """The variable in which the plugin takes what opens the session: in an argument, every user would see it."""
 LAST_WITHOUT_VARIABLE = (1, 2, 497, 0)
+OLDEST_SUPPORTED = (1, 2, 764, 0)
+"""The oldest plugin that AWS supports (Systems Manager user guide, plugin version history)."""
+PROBE_EVERY_S = 20.0
+PROBE_TIMEOUT_S = 10.0
+MAX_FAILED_PROBES = 3
+"""After this many in a row the session is dead. The plugin keeps running if it cannot resume one."""
 HERE = "127.0.0.1"
 STARTS_WITHIN_S = 300.0
 """A task takes half a minute, and longer where its image was never fetched."""
@@ -128,7 +134,7 @@ def require_plugin() -> None:
         version = tuple(map(int, said.split(".")))
     except (OSError, ValueError, subprocess.TimeoutExpired):
         return  # One that does not say which it is: the session will show.
-    if version <= LAST_WITHOUT_VARIABLE:
+    if version < OLDEST_SUPPORTED:
         raise CloudFailed(f"{PLUGIN} {said} is too old; AWS has a newer one: {PLUGIN_PAGE}")
 
 
@@ -332,7 +338,30 @@ class Forwarding:
         began = time.monotonic()
         if self._over.is_set():
             self._plugin.terminate()
-        code = self._plugin.wait()
+        code = self._supervise(self._plugin)
         last = self._log.read_text(errors="replace").strip().splitlines()[-1:]
         self.why = f"{PLUGIN} ended with {code}: {' '.join(last) or 'no word'} (see {self._log})"
         return time.monotonic() - began > OPENS_WITHIN_S
+
+    def _supervise(self, plugin: subprocess.Popen[bytes]) -> int:
+        """Wait for ``plugin`` and return its exit code. Kill it if its port stops forwarding."""
+        port, failed = int(self._request["Parameters"]["localPortNumber"][0]), 0
+        while failed < MAX_FAILED_PROBES:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                return plugin.wait(PROBE_EVERY_S)
+            failed = 0 if _is_forwarding(port) else failed + 1
+        plugin.kill()
+        return plugin.wait()
+
+
+def _is_forwarding(port: int) -> bool:
+    """Check whether the far end reacts to a request. Closing the connection is a reaction too."""
+    try:
+        with socket.create_connection((HERE, port), PROBE_TIMEOUT_S) as connection:
+            connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            connection.recv(1)
+    except ConnectionResetError:
+        return True
+    except OSError:
+        return False
+    return True

@@ -187,12 +187,13 @@ def _policy(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
                 explain(
                     policy,
                     f"AwsSolutions-IAM5[Resource::{resource}]",
-                    "Tasks of the tunnel's own cluster, revisions of its one task, its stack by its name",
+                    "Tasks of the tunnel's own cluster, revisions of its one task, its stack by its name, and sessions, whose IDs are random",
                 )
 
 
 def _rights(names: Names, key: kms.IKey) -> tuple[_May, ...]:
     tasks = names.arn("ecs", f"task/{names.tunnel}/*")
+    sessions = names.arn("ssm", "session/*")
     region = names.environment.region
     return (
         _May(
@@ -232,6 +233,16 @@ def _rights(names: Names, key: kms.IKey) -> tuple[_May, ...]:
             # Else whoever names no document gets a shell.
             {"BoolIfExists": {"ssm:SessionDocumentAccessCheck": "true"}},
         ),
+        # AWS closes a session's socket about once an hour, and the plugin then resumes it. The tag names
+        # the session's owner, also for federated users (AWS's sample policies for Session Manager).
+        _May(
+            "ResumeAndEndOwnSessions",
+            ("ssm:ResumeSession", "ssm:TerminateSession"),
+            (sessions,),
+            {"StringLike": {"ssm:resourceTag/aws:ssmmessages:session-id": "${aws:userid}*"}},
+        ),
+        # Opening a channel also needs the session's token, which only its owner gets.
+        _May("OpenTheDataChannel", ("ssmmessages:OpenDataChannel",), (sessions,)),
     )
 
 

@@ -36,11 +36,13 @@ from infra.names import Names
 from infra.screens.acquaintance import Heard, NotThere, acquaint, before_founding, hear
 from infra.screens.tunnel import (
     PLUGIN,
+    Forwarding,
     Way,
     require_plugin,
     session_through,
     tunnel,
 )
+from tests.until import wait_until
 
 pytestmark = pytest.mark.timeout(300)
 HEARD = Heard(Digest(b"c" * 32), "-----BEGIN CERTIFICATE-----")
@@ -129,7 +131,7 @@ def test_without_the_plugin_nothing_starts_and_its_page_is_named(
         require_plugin()
 
     plugin = tmp_path / PLUGIN
-    for version, old in (("1.2.497.0", True), ("1.2.707.0", False), ("no number", False)):
+    for version, old in (("1.2.707.0", True), ("1.2.764.0", False), ("no number", False)):
         plugin.write_text(f"#!/bin/sh\necho {version}\n")
         plugin.chmod(0o700)
         with pytest.raises(CloudFailed, match="too old") if old else nullcontext():
@@ -392,3 +394,25 @@ def test_ctrl_c_is_answered_by_the_screen(monkeypatch: pytest.MonkeyPatch, tmp_p
     monkeypatch.setattr(screens, "REPOSITORY", tmp_path)
 
     assert screens._main("console") == 3
+
+
+def test_a_session_that_stops_forwarding_is_replaced(
+    prod: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The real plugin keeps its port open when it cannot resume a session."""
+    plugin = tmp_path / PLUGIN
+    hangs = STAND_IN.replace("server.accept()[0].close()", "sys.argv.append(server.accept())")
+    plugin.write_text(hangs.format(python=sys.executable))
+    plugin.chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("infra.screens.tunnel.PROBE_EVERY_S", 0.2)
+    monkeypatch.setattr("infra.screens.tunnel.PROBE_TIMEOUT_S", 0.05)
+    monkeypatch.setattr("infra.screens.tunnel.AGAIN_S", 0.5)
+    account, names = Account(), Names(prod)
+    session = session_through("t1", "t1-9", names, free_port())
+    forwarding = Forwarding(cast("Cloud", account), session, tmp_path / "log")
+
+    with forwarding.kept():
+        wait_until(lambda: len(account.asked) >= 2)
+
+    assert [what for what, _ in account.asked[:2]] == ["session", "session"]
