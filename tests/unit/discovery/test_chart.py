@@ -197,3 +197,15 @@ def test_a_release_names_its_own_image(tmp_path: Path) -> None:
     containers = made["Deployment", PROJECT, "shop"]["spec"]["template"]["spec"]["containers"]
     version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
     assert {it["image"] for it in containers} == {f"ghcr.io/some/owner:{version}"}
+
+
+def test_each_job_that_attests_to_a_registry_logs_in_with_docker() -> None:
+    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "release.yml").read_text())
+    attesting = [
+        job["steps"]
+        for job in workflow["jobs"].values()
+        if any(step.get("with", {}).get("push-to-registry") for step in job["steps"])
+    ]
+
+    assert len(attesting) == 2
+    assert all(any("docker login" in it.get("run", "") for it in steps) for steps in attesting)
