@@ -68,6 +68,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Check one file and say what was found, a line a finding."""
+    _require_readable(args.path)
     try:
         for line in verify(args.path, args.trust, unsealed=args.unsealed):
             # The file may be anybody's, and so are the names in it.
@@ -78,6 +79,21 @@ def run(args: argparse.Namespace) -> int:
         print(f"FALSE {plain(str(error))}")
         raise CommandError(f"{args.path} does not verify") from None
     return 0
+
+
+def _require_readable(path: Path) -> None:
+    """Raise ``CommandError`` if the file cannot be opened: that says nothing about its content."""
+    if str(path).startswith(DYNAMODB):
+        return
+    try:
+        path.open("rb").close()
+    except OSError as error:
+        is_missing = isinstance(error, FileNotFoundError)
+        fact = "the file is missing" if is_missing else f"cannot read it: {error.strerror}"
+        raise CommandError(
+            f"{path}: {fact}. Name a ledger (engine/ledger.sqlite in the data directory), "
+            "an export, a certificate or an evidence file."
+        ) from None
 
 
 def verify(path: Path, trust: Path | None, *, unsealed: bool = False) -> Iterator[str]:
@@ -246,7 +262,11 @@ def _verify_ledger(
     )
     for certificate in audit.certificates:
         yield _in_words(certificate, report.constitutions[certificate.body.epoch])
-    yield f"{audit.actions} reports of the actuator, each on a step of a complete certificate"
+    by_node = ", ".join(f"{count} from {node}" for node, count in audit.node_actions)
+    nodes = f" and of other nodes ({by_node})" if by_node else ""
+    yield f"{audit.actions} reports of the actuator{nodes}, each on a step of a complete certificate"
+    if audit.offline_actions:
+        yield f"{audit.offline_actions} reports of nodes that acted while disconnected, each under a permit"
 
 
 def _constitution(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:

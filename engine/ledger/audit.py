@@ -2,28 +2,32 @@
 
 ``engine.ledger.verify`` says that the log is what a quorum ordered. This says that what was done
 follows from it: the fold is run again, each certificate is checked again, and whatever the
-actuator reports must name one that was complete by then.
+actuator or another node reports must name one that was complete by then.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from engine.cluster.certificate import certificate_digest, objection_to
 from engine.cluster.charter import Charter
+from engine.cluster.constitution import amendments_of
 from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.genesis import ACTUATOR, Genesis
 from engine.cluster.policy import Rules
 from engine.council import Council, Happening
+from engine.council.authority import Office, office_of
 from engine.ledger.lie_evidence import convicts
 from engine.signing import Verifier
 from engine.vocabulary import (
     Acted,
+    ActedAlone,
     Certificate,
     CertificateBody,
     Digest,
     IncidentKey,
-    Operation,
+    ServiceName,
     Submission,
     Undone,
 )
@@ -35,11 +39,15 @@ class Audit(msgspec.Struct, frozen=True):
     incidents: int
     certificates: tuple[Certificate, ...]
     actions: int
-    """Steps that the actuator reported, of plans and of undos."""
+    """Steps that the actuator and other nodes reported, of plans and of undos."""
     objections: tuple[str, ...]
     """One line for each thing that must not be; none when the law was held."""
     digest: Digest
     """Of the council's state at the end: equal in every honest agent."""
+    node_actions: tuple[tuple[str, int], ...] = ()
+    """How many of ``actions`` each other node reported."""
+    offline_actions: int = 0
+    """Actions that nodes took under a permit while they were disconnected."""
 
 
 class Auditor:
@@ -57,7 +65,9 @@ class Auditor:
         self._certificates: dict[Digest, Certificate] = {}
         self._decided: set[tuple[IncidentKey, int]] = set()
         self._undone: set[Digest] = set()
-        self._actions = 0
+        self._manifest = manifest
+        self._actions = self._offline_actions = 0
+        self._node_actions: Counter[str] = Counter()
         self._objections: list[str] = []
 
     def audit(
@@ -78,9 +88,15 @@ class Auditor:
         self._begin_epochs_before(number)
         for happening in self._council.apply(number, submission, b""):
             self._note(happening)
-        if submission.author == ACTUATOR:
-            for operation in submission.operations:
-                self._check_deed(number, operation)
+        author = submission.author
+        node = amendments_of(self._council.genesis).places.get(author, "")
+        if author != ACTUATOR and office_of(author, self._council.genesis) is not Office.HANDS:
+            return
+        for operation in submission.operations:
+            if isinstance(operation, Acted | Undone):
+                self._check_deed(number, operation, node)
+            elif isinstance(operation, ActedAlone) and node:
+                self._check_offline_action(number, operation, node)
 
     def result(self) -> Audit:
         """What came of all that was taken."""
@@ -90,6 +106,8 @@ class Auditor:
             self._actions,
             tuple(self._objections),
             self._council.digest(),
+            tuple(sorted(self._node_actions.items())),
+            self._offline_actions,
         )
 
     def _begin_epochs_before(self, number: int) -> None:
@@ -119,22 +137,56 @@ class Auditor:
         self._decided.add(attempt)
         self._certificates[certificate_digest(certificate.body)] = certificate
 
-    def _check_deed(self, number: int, operation: Operation) -> None:
-        if not isinstance(operation, Acted | Undone):
-            return
+    def _fleets_since(self, epoch: int) -> list[Manifest]:
+        """Return the fleet of each epoch from ``epoch`` to the present one.
+
+        A service may move, or a permit may end, between an action and its report.
+        """
+        constitutions = self._council.constitutions[epoch:]
+        return [amendments_of(it).fleet_in(self._manifest) for it in constitutions]
+
+    def _check_offline_action(self, number: int, report: ActedAlone, node: str) -> None:
+        self._offline_actions += 1
+        if not any(
+            _hosts(fleet, node, report.service)
+            and any(
+                (it.service, it.repair) == (report.service, report.repair) for it in fleet.permit
+            )
+            for fleet in self._fleets_since(0)
+        ):
+            self._objections.append(
+                f"entry {number}: node {node} reports an action on {report.service} while "
+                "disconnected, and never had a permit for it"
+            )
+
+    def _check_deed(self, number: int, operation: Acted | Undone, node: str) -> None:
+        """Check a report of ``node``, or of the actuator if ``node`` is empty."""
         self._actions += 1
+        if node:
+            self._node_actions[node] += 1
+        reporter = f"node {node}" if node else "the actuator"
         name = operation.certificate
-        place = f"entry {number}: the actuator reports step {operation.step} of {name.hex()[:12]}"
+        place = f"entry {number}: {reporter} reports step {operation.step} of {name.hex()[:12]}"
         certificate = self._certificates.get(name)
         if certificate is None:
             self._objections.append(f"{place}, and no complete certificate has that name")
             return
+        if node and not any(
+            all(_hosts(fleet, node, action.service) for action in certificate.plan.actions)
+            for fleet in self._fleets_since(certificate.body.epoch)
+        ):
+            self._objections.append(f"{place}, which acts on a service of another node")
         undo = isinstance(operation, Undone)
         steps = certificate.plan.undo if undo else certificate.plan.actions
         if not 0 <= operation.step < len(steps):
             self._objections.append(f"{place}, which has {len(steps)} steps")
         if undo and name not in self._undone:
             self._objections.append(f"{place} as undone, and nobody had ordered that")
+
+
+def _hosts(fleet: Manifest, node: str, service: ServiceName) -> bool:
+    spec = fleet.spec(service)
+    return spec is not None and spec.place == node
 
 
 def _plan(body: CertificateBody) -> str:

@@ -414,4 +414,11 @@ def test_file_that_is_nothing_is_named(ask: Ask, tmp_path: Path, data: bytes) ->
     path.write_bytes(data)
 
     assert str(path) in ask(path).finding
-    assert str(tmp_path / "missing") in ask(tmp_path / "missing").finding
+
+
+def test_a_missing_file_is_called_missing_and_not_false(ask: Ask, tmp_path: Path) -> None:
+    answer = ask(tmp_path / "none")
+
+    assert (answer.code, answer.lines) == (1, [])
+    assert f"{tmp_path / 'none'}: the file is missing" in answer.err
+    assert "does not verify" not in answer.err
