@@ -1,11 +1,12 @@
 """What an agent has said where saying two things would be evidence against it, kept on disk."""
 
-import os
 import zlib
 from pathlib import Path
 
 import msgspec
+import structlog
 
+from engine.append_file import AppendFile
 from engine.codec import Malformed, decode, encode
 from engine.files import PRIVATE, replace_file
 from engine.vocabulary import Operation
@@ -17,6 +18,8 @@ _FRAME = 12
 
 A length with a checksum of its own tells a record that was cut off from a damaged length, behind
 which everything that was said later would be lost."""
+
+log = structlog.get_logger()
 
 
 class _Line(msgspec.Struct, frozen=True, array_like=True):
@@ -39,10 +42,8 @@ class StatementFile:
             replace_file(path, b"", mode=PRIVATE, durable=True)
         data = path.read_bytes()
         records, end = self._parse(data)
-        self._file = path.open("ab", buffering=0)
         path.chmod(0o600)
-        if end < len(data):
-            self._file.truncate(end)
+        self._file = AppendFile(path, end)
         self._records = records
         if records > 2 * MAX_KEPT:
             self._rewrite()
@@ -95,31 +96,21 @@ class StatementFile:
         """
         if self._said.get(identity, operation) != operation:
             raise ValueError(f"{self._path}: {identity}: something else was said before")
-        self._append(_record(identity, operation))
+        self._file.append(_record(identity, operation))
         self._keep(identity, operation)
         self._records += 1
         if self._records > 2 * MAX_KEPT:
             self._rewrite()
 
-    def _append(self, record: bytes) -> None:
-        """Have ``record`` on the disk as a whole, or nothing of it."""
-        end = os.fstat(self._file.fileno()).st_size
-        try:
-            written = 0
-            while written < len(record):
-                written += self._file.write(record[written:])
-            os.fsync(self._file.fileno())
-        except OSError:
-            self._file.truncate(end)
-            raise
-
     def _rewrite(self) -> None:
         """Have only what is still kept in the file, whole or not at all."""
-        records = (_record(identity, operation) for identity, operation in self._said.items())
-        replace_file(self._path, records, mode=PRIVATE, durable=True)
-        self._file.close()
-        self._file = self._path.open("ab", buffering=0)
-        self._records = len(self._said)
+        try:
+            self._file.replace(_record(identity, it) for identity, it in self._said.items())
+        except OSError as error:
+            # Either file has every record that is kept. The next record retries.
+            log.warning("statements_not_compacted", path=str(self._path), why=str(error))
+        else:
+            self._records = len(self._said)
 
     def close(self) -> None:
         """Close the file."""

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
 
+from engine.append_file import AppendFile
 from engine.consensus.effects import AnyRecord
 from engine.consensus.vote_frames import MAGIC, DamagedAt, framed, parsed
 from engine.files import PRIVATE, replace_file
@@ -33,15 +34,14 @@ class VoteLog:
         """
         self._path = path
         self._lock = os.open(path.with_name(path.name + ".lock"), os.O_RDWR | os.O_CREAT, 0o600)
-        self._file = -1
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             self.records = self._open(may_begin=may_begin)
         except BlockingIOError:
-            self.close()
+            os.close(self._lock)
             raise VotesDamaged(f"{path}: another process of this agent is alive; end it") from None
         except BaseException:
-            self.close()
+            os.close(self._lock)
             raise
 
     @property
@@ -57,16 +57,12 @@ class VoteLog:
                     "contradict itself: give it a new key (main.py agent replace ID), or take away "
                     "its ledger too if it has never run"
                 )
-            self._replace(())
-            return ()
+            replace_file(self._path, MAGIC, mode=PRIVATE, durable=True)
         data = self._path.read_bytes()
         if not data.startswith(MAGIC):
             raise VotesDamaged(f"{self._path}: this is no vote log; give the agent a new key")
         records, end = self._parse(data)
-        self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND)
-        if end < len(data):
-            os.ftruncate(self._file, end)
-            os.fsync(self._file)
+        self._file = AppendFile(self._path, end)
         return records
 
     def _parse(self, data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
@@ -82,37 +78,17 @@ class VoteLog:
         """Add records; on the disk when this returns.
 
         Raises:
-            OSError: they could not be written, and nothing of them is there.
+            OSError: they could not be written, and must not be acted on. The call can be repeated.
         """
-        end = os.fstat(self._file).st_size
-        try:
-            _write_all(self._file, framed(records))
-            os.fdatasync(self._file)
-        except OSError:
-            os.ftruncate(self._file, end)
-            raise
+        self._file.append(framed(records))
 
     def replace(self, records: Sequence[AnyRecord]) -> None:
         """Have these records instead of all earlier ones, whole or not at all."""
-        self._replace(records)
-
-    def _replace(self, records: Sequence[AnyRecord]) -> None:
-        frames = (framed((record,)) for record in records)
-        replace_file(self._path, chain((MAGIC,), frames), mode=PRIVATE, durable=True)
-        file = os.open(self._path, os.O_WRONLY | os.O_APPEND)
-        if self._file >= 0:
-            os.close(self._file)
-        self._file = file
+        self._file.replace(chain((MAGIC,), (framed((record,)) for record in records)))
 
     def close(self) -> None:
         """Close the file and let another process have it."""
-        for descriptor in (self._file, self._lock):
-            if descriptor >= 0:
-                os.close(descriptor)
-        self._file = self._lock = -1
-
-
-def _write_all(file: int, data: bytes) -> None:
-    view = memoryview(data)
-    while view:
-        view = view[os.write(file, view) :]
+        self._file.close()
+        if self._lock >= 0:
+            os.close(self._lock)
+            self._lock = -1
