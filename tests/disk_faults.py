@@ -63,9 +63,9 @@ class FaultyDisk:
     def repair(self) -> None:
         self._fault = None
 
-    def each_write(self) -> Iterator[int]:
-        """Yield 0, 1, 2 and so on, until a round ends without having reached its failing write."""
-        for after in count():
+    def each_write(self, step: int = 1) -> Iterator[int]:
+        """Yield 0, ``step`` and so on, until a round ends without having reached its failing write."""
+        for after in count(0, step):
             yield after
             self.repair()
             if not self.failures:

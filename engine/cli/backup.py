@@ -22,7 +22,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         type=Path,
         metavar="FILE",
-        help="the backup; an older one there is replaced once the new one is whole",
+        help="the backup; an older one there is replaced once the new one is verified",
     )
 
 

@@ -92,7 +92,10 @@ def _everything(config: Path | None, run_dir: Path | None) -> Iterator[Finding]:
 
     root = run_dir or newest_run()
     if root is not None:
+        from engine.cli.doctor_ledger import examine_ledger
+
         yield from examine_run(root)
+        yield from examine_ledger(root)
     if run_dir is not None:
         from engine.cli.doctor_disk import examine_disk
 

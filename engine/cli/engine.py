@@ -145,7 +145,7 @@ def run(args: argparse.Namespace) -> int:
         deployer, drills = args.make_deployer(), args.make_drills(paths)
         engine = run_engine(paths, size, args.elsewhere, listen, deployer, drills)
     release_running()  # Before another one can be installed.
-    registration = runs.register(paths, os.getpid()) if args.config is not None else None
+    registration = _register(args, paths)
     try:
         code = run_part(engine, event_loop.run)
     finally:
@@ -153,6 +153,22 @@ def run(args: argparse.Namespace) -> int:
             registration.unlink(missing_ok=True)
     start_anew_if_asked()
     return code
+
+
+def _register(args: argparse.Namespace, paths: RunPaths) -> Path | None:
+    """Let commands find this instance without ``--run-dir``. Return the file to remove at the end."""
+    if args.config is not None:
+        return runs.register(paths, os.getpid())
+    if not paths.settings.exists():
+        return None  # The demonstration's launcher has registered it.
+    try:
+        registration = runs.register(paths, os.getpid())
+    except OSError as error:
+        # A service account may have no home directory.
+        print(f"run folder {paths.root}; commands need --run-dir to find it: {error}", flush=True)
+        return None
+    print(f"run folder {paths.root}; screens: main.py console", flush=True)
+    return registration
 
 
 def _be_the_only_one(paths: RunPaths) -> None:

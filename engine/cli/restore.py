@@ -22,13 +22,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what the command takes."""
     parser.add_argument("file", type=Path, metavar="FILE", help="what `main.py backup` wrote")
     parser.add_argument("folder", type=Path, metavar="RUN", help="the run's new folder")
+    parser.add_argument(
+        "--force",
+        action="store_true",
+        help="restore even if the engine's ledger in the backup has a gap or other damage",
+    )
 
 
 def run(args: argparse.Namespace) -> int:
     """Restore it, and say how it goes on."""
     try:
         with Progress("restored") as told:
-            found = restore(args.file, args.folder, time.time_ns() // 1_000_000, told)
+            found = restore(
+                args.file, args.folder, time.time_ns() // 1_000_000, told, force=args.force
+            )
     except Malformed as error:
         raise CommandError(str(error)) from None
     for line in _in_words(found, args.folder):
@@ -41,6 +48,11 @@ def _in_words(found: Restored, run: Path) -> Iterator[str]:
     made = datetime.fromtimestamp(heading.made_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     open_ = f"{found.open_incidents} incident{'s' * (found.open_incidents != 1)} open"
     yield f"{run}: {heading.name} as it was on {made}: {found.entries} entries, {open_}"
+    if found.ledger_damage:
+        yield (
+            f"INCOMPLETE: in the engine's ledger, {found.ledger_damage}. The engine fetches a gap from "
+            "the agents when it starts, and pages if it cannot; main.py doctor shows the result"
+        )
     yield "what was ordered since is lost: a freeze, a policy, an agent's new key, a revoked token"
     if found.lost_actions:
         yield f"{found.lost_actions} actions may have been carried out since: the swarm looks before it acts"

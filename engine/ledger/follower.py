@@ -3,7 +3,7 @@
 import asyncio
 import sqlite3
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -34,6 +34,7 @@ MAX_ENTRIES_PER_TURN = 256
 ALARM_AFTER_TURNS = 60
 """How long writes may fail, or missing entries may not arrive, before people are paged: 15 s. It is counted in
 turns of ``LOOK_EVERY_S``, so that a process that was paused does not page."""
+_NOTICE, _FIX = "ledger: ", ". Fix: "
 _STAMP = 8
 """Bytes before each Status on the bus: its sender's clock."""
 
@@ -135,6 +136,20 @@ class LedgerFault(NamedTuple):
 
     why: str
     remedy: str
+
+    @property
+    def notice(self) -> str:
+        """The fault as a line for the console."""
+        return f"{_NOTICE}{self.why}{_FIX}{self.remedy}"
+
+
+def fault_in(notices: Iterable[str]) -> LedgerFault | None:
+    """Return the fault among the notices of a running engine."""
+    for notice in notices:
+        if notice.startswith(_NOTICE):
+            why, _, remedy = notice.removeprefix(_NOTICE).partition(_FIX)
+            return LedgerFault(why, remedy)
+    return None
 
 
 class _Receipt(NamedTuple):

@@ -82,12 +82,19 @@ def _last_before_table(shelf: Shelf) -> int:
     return max(shelf.archived, 0 if row is None else decode(row[0], tuple[int, bytes])[0])
 
 
-def chained_entries(shelf: Shelf, epochs: Epochs, last: int | None = None) -> Iterator[Entry]:
-    """Yield the entries after the head of ``epochs``, up to ``last``, and check their numbers and chain digests.
+def all_entries(shelf: Shelf, epochs: Epochs) -> Iterator[Entry]:
+    """Yield every entry of a ledger, and check that none is missing. ``epochs`` must be at the genesis.
 
     Raises:
         Malformed: an entry is missing, cannot be decoded or does not fit the chain.
     """
+    yield from _chained_entries(shelf, epochs)
+    if has_detached(shelf.database):
+        raise Malformed(str(first_gap(shelf) or "the engine is still filling a gap"))
+
+
+def _chained_entries(shelf: Shelf, epochs: Epochs, last: int | None = None) -> Iterator[Entry]:
+    """Yield the entries after the head of ``epochs``, up to ``last``, and check their numbers and chain digests."""
     for row in shelf.pages(epochs.head[0] + 1):
         if last is not None and row.number > last:
             return
@@ -113,7 +120,7 @@ def detach(shelf: Shelf, gap: Gap, epochs: Epochs) -> None:
         sqlite3.Error: the write failed; nothing has changed.
     """
     # The stored epochs belong to the last entry, and may lack a change that was in the gap.
-    for _ in chained_entries(shelf, epochs, gap.first - 1):
+    for _ in _chained_entries(shelf, epochs, gap.first - 1):
         pass
     database = shelf.database
     with database:

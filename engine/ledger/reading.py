@@ -19,7 +19,7 @@ from engine.consensus.evidence import Evidence
 from engine.files import replace_file
 from engine.ledger.archives import looking_at
 from engine.ledger.export import Export, Written, open_export
-from engine.ledger.gaps import chained_entries, first_gap, has_detached
+from engine.ledger.gaps import all_entries
 from engine.signing import Ed25519Verifier
 from engine.vocabulary import Certificate, Entry
 
@@ -87,9 +87,7 @@ def open_database(path: Path) -> Written:
 
     def parts() -> Iterator[Entry | Seal]:
         with _naming(path), looking_at(path) as (database, shelf):
-            yield from chained_entries(shelf, Epochs(Committee(genesis, Ed25519Verifier())))
-            if has_detached(database):
-                raise Malformed(str(first_gap(shelf) or "the engine is still filling a gap in it"))
+            yield from all_entries(shelf, Epochs(Committee(genesis, Ed25519Verifier())))
             seal = _kept(database, "seal", Seal)
             if seal is not None:
                 yield seal

@@ -155,8 +155,10 @@ class Reader:
         file = self._archive.extractfile(member)
         return b"" if file is None else file.read()
 
-    def unpack(self, folder: Path, told: Told) -> None:
-        """Write all files into ``folder``, where none of them is yet.
+    def unpack(self, folder: Path, told: Told, only: str = "") -> None:
+        """Write the files whose paths begin with ``only`` into ``folder``, where none of them is yet.
+
+        The checksum is checked over all files.
 
         Raises:
             Malformed: the archive is damaged, has more than it announced, or a file that belongs elsewhere.
@@ -169,6 +171,9 @@ class Reader:
                 raise _overlong(self._path)
             self._packed.expect(member.size)
             target = folder / _checked(self._path, member)
+            count += 1
+            if not member.name.startswith(only):
+                continue
             target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             source = self._archive.extractfile(member)
             assert source is not None, "a regular file, as was checked"
@@ -178,7 +183,6 @@ class Reader:
                 while piece := source.read(PIECE):
                     file.write(piece)
                     told(len(piece))
-            count += 1
         while self._packed.read(PIECE):
             pass  # The checksum stands at the end.
         if count != self.heading.files:

@@ -2,27 +2,36 @@
 
 import os
 import secrets
+import shlex
 import shutil
+import sqlite3
 from collections.abc import Callable
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from engine.cluster import genesis as genesis_file
 from engine.codec import Malformed
 from engine.files import PRIVATE
+from engine.ledger.integrity import ledger_damage
 from engine.paths import RunPaths
 from engine.run_folder.archive import FORMAT, SPARE_BYTES, Heading, Writer, reading, writing
 from engine.run_folder.contents import MIB
-from engine.run_folder.snapshot import Moment, copy_database, hold, size_of
+from engine.run_folder.snapshot import Moment, copy_database, files_below, hold, size_of
 
 Progress = Callable[[int, int], None]
 """Hears how many bytes are done, and of how many."""
+_LEDGER_FILES = "engine/ledger."
+"""Begins the paths of the engine's ledger and its archives in a backup."""
 
 
 def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Heading:
     """Save the run at ``paths`` in the file ``target``, whole or not at all.
 
+    The new file is read back and verified before it replaces an older backup.
+
     Raises:
-        Malformed: there is no run, or no room, or ``target`` is something else than an older backup.
+        Malformed: there is no run, or no room, ``target`` is something else than an older backup, or the new
+            file does not verify.
     """
     genesis = genesis_file.read(paths.genesis)
     _check_target(paths.root, target)
@@ -30,7 +39,10 @@ def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Headi
     copy = scratch.with_name(f"{scratch.name}.sqlite")
     with hold(paths.root) as moment:
         databases = [size_of(database) for database in moment.databases.values()]
-        check_room(target.parent, moment.size + max(databases, default=0))
+        ledger = sum(
+            size for name, size in files_below(paths.root) if name.startswith(_LEDGER_FILES)
+        )
+        check_room(target.parent, moment.size + max([ledger, *databases]))
         heading = Heading(
             format=FORMAT,
             name=genesis.name,
@@ -50,11 +62,34 @@ def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Headi
                     _add_all(archive, paths.root, moment, copy, heard)
                 file.flush()
                 os.fsync(descriptor)
+            if damage := _damage_in(scratch, genesis):
+                kept = "The older backup is unchanged" if target.exists() else "Nothing was saved"
+                raise Malformed(
+                    f"{target}: the new backup does not verify: {damage}. {kept}. "
+                    f"Run main.py doctor --run-dir {shlex.quote(str(paths.root))}"
+                )
             scratch.replace(target)
+        except sqlite3.Error as error:
+            raise Malformed(
+                f"{target}: cannot copy a database: {error}. Nothing was replaced. Check both disks."
+            ) from None
         finally:
             for left in (scratch, copy, copy.with_name(f"{copy.name}-journal")):
                 left.unlink(missing_ok=True)
     return heading
+
+
+def _damage_in(backup: Path, genesis: genesis_file.Genesis) -> str:
+    """Read ``backup`` to its checksum and verify the engine's ledger in it. Return the damage, if any."""
+    with TemporaryDirectory(dir=backup.parent, prefix=f"{backup.name}.") as folder:
+        try:
+            with reading(backup) as written:
+                written.unpack(Path(folder), lambda _: None, only=_LEDGER_FILES)
+        except Malformed:
+            return "the file cannot be read back"
+        ledger = RunPaths(Path(folder)).engine_ledger
+        damage = ledger_damage(ledger, genesis) if ledger.exists() else ""
+    return damage and f"in the engine's ledger, {damage.replace(f'{folder}/', '')}"
 
 
 def _add_all(

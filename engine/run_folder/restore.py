@@ -1,6 +1,6 @@
 """Makes a run's folder of a backup, in which nothing that was said or done since is said or done twice."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,6 +12,7 @@ from engine.consensus.effects import Renounced
 from engine.consensus.vote_log import VoteLog, VotesDamaged
 from engine.council import Council
 from engine.files import whole_folder
+from engine.ledger.integrity import ledger_damage
 from engine.ledger.lie_evidence import convicts
 from engine.ledger.replay import Replay
 from engine.ledger.sqlite import LedgerDamaged, SqliteLedger
@@ -33,10 +34,16 @@ class Restored(NamedTuple):
     """Steps that may have been carried out since, of which nobody knows."""
     frozen: bool
     """Whether automation was stopped in that moment."""
+    ledger_damage: str = ""
+    """What is wrong with the engine's ledger. Only a forced restore has any."""
 
 
-def restore(archive: Path, run: Path, now_ms: int, told: Progress) -> Restored:
+def restore(
+    archive: Path, run: Path, now_ms: int, told: Progress, *, force: bool = False
+) -> Restored:
     """Make the new folder ``run`` of a backup, whole or not at all.
+
+    With ``force``, a backup is restored even if the engine's ledger in it has a gap or other damage.
 
     Raises:
         Malformed: the folder is not empty, the clock is behind, or the backup is damaged or none.
@@ -58,8 +65,21 @@ def restore(archive: Path, run: Path, now_ms: int, told: Progress) -> Restored:
             paths = RunPaths(scratch).make()
             # Reading the log takes about as long again.
             backup.unpack(scratch, counting(heading.size, lambda done, all_: told(done, 2 * all_)))
+            damage = _ledger_damage(paths)
+            if damage and not force:
+                raise Malformed(
+                    f"{archive}: the engine's ledger in this backup is damaged: {damage}. Nothing was "
+                    "restored. Use another backup, or add --force if agents still have the entries."
+                )
             _renounce(paths, view=now_ms)
-            return _look_through(paths, heading, now_ms, told)
+            return _look_through(paths, heading, now_ms, told)._replace(ledger_damage=damage)
+
+
+def _ledger_damage(paths: RunPaths) -> str:
+    if not paths.engine_ledger.exists():
+        return ""
+    damage = ledger_damage(paths.engine_ledger, genesis_file.read(paths.genesis))
+    return damage.replace(f"{paths.root}/", "")
 
 
 def _renounce(paths: RunPaths, view: int) -> None:
@@ -86,26 +106,23 @@ def _look_through(paths: RunPaths, heading: Heading, now_ms: int, told: Progress
     council = Council(genesis, rules, manifest, verifier, convicts(verifier))
     replay = Replay(council)
     ledgers = [paths.engine_ledger, *sorted(paths.agents.glob("*/ledger.sqlite"))]
-    heads = {path: _head_of(path, genesis) for path in ledgers if path.exists()}
-    last = max(heads.values(), default=0)
-    if last:
-        with closing(SqliteLedger(max(heads, key=lambda it: heads[it]), genesis)) as ledger:
-            for entry in ledger.read_all():
-                replay.apply(entry)
-                told(last + entry.sequence_number, 2 * last)
+    for path in filter(Path.exists, ledgers):
+        # The owner of a damaged ledger reports that when it starts, and can fetch it from the others.
+        with (
+            suppress(LedgerDamaged),
+            closing(SqliteLedger(path, genesis, detach_after_gap=path == ledgers[0])) as ledger,
+        ):
+            # An agent's ledger may be longer than the engine's, and may lack its oldest entries.
+            head, last = replay.epochs.head, ledger.head[0]
+            if ledger.chain_at(head[0]) == head[1]:
+                for entry in ledger.read_all(head[0] + 1):
+                    replay.apply(entry)
+                    told(last + entry.sequence_number, 2 * last)
     with closing(Journal(paths.actuator / "journal.sqlite")) as journal:
         return Restored(
             heading=heading,
-            entries=last,
+            entries=replay.epochs.head[0],
             open_incidents=len(list(council.open_incidents)),
             lost_actions=note_lost_actions(council, journal, now_ms),
             frozen=journal.frozen,
         )
-
-
-def _head_of(path: Path, genesis: genesis_file.Genesis) -> int:
-    try:
-        with closing(SqliteLedger(path, genesis)) as ledger:
-            return ledger.head[0]
-    except LedgerDamaged:
-        return 0  # Whose it is says so when it starts, and can have it from the others.

@@ -78,12 +78,18 @@ def hold(root: Path) -> Generator[Moment]:
     raise Malformed(f"{root}: its agents are too busy to be backed up; try again in a minute")
 
 
+def _ledgers_first(root: Path) -> Iterator[str]:
+    """Yield the ledgers, and list the other files only then: a ledger may name an archive that is a moment old."""
+    yield from (name for name in kept_files(root) if name.endswith("/ledger.sqlite"))
+    yield from (name for name in kept_files(root) if not name.endswith("/ledger.sqlite"))
+
+
 def _look(root: Path, held: ExitStack) -> Moment:
     databases: dict[str, sqlite3.Connection] = {}
     others: list[str] = []
     size = 0
     # What was done is read after what was decided: nothing that a ledger holds is missing then.
-    for name in sorted(kept_files(root), key=lambda name: not name.endswith("/ledger.sqlite")):
+    for name in _ledgers_first(root):
         with (root / name).open("rb") as file:
             is_database = file.read(len(SQLITE)) == SQLITE
         if is_database:

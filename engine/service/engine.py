@@ -460,7 +460,7 @@ class Engine:
 
     def _ledger_notices(self) -> list[str]:
         fault = self._follower.fault
-        return [] if fault is None else [f"{fault.why}; {fault.remedy}"]
+        return [] if fault is None else [fault.notice]
 
     def _edited(self) -> list[str]:
         """What a person must do whose edit of the settings is not ordered yet."""

@@ -1,0 +1,48 @@
+"""The check of ``main.py doctor`` for entries that are missing from the engine's ledger."""
+
+import shlex
+import sqlite3
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from engine.cli.finding import Finding, Status
+from engine.codec import Malformed
+from engine.ledger.follower import fault_in
+from engine.ledger.gaps import find_gap, missing_archives
+from engine.paths import RunPaths
+
+_NAME = "ledger"
+
+
+def ledger_faults(notices: Iterable[str]) -> Iterator[Finding]:
+    """Report that a running engine cannot write or follow its ledger, from the engine's ``notices``."""
+    if (fault := fault_in(notices)) is not None:
+        yield Finding(_NAME, Status.MISSING, fault.why, fault.remedy)
+
+
+def examine_ledger(root: Path) -> Iterator[Finding]:
+    """Report gaps in the ledger of the data directory ``root``. Signatures are left to ``verify``."""
+    path = RunPaths(root).engine_ledger
+    if not path.exists():
+        return
+    try:
+        gap, archives = find_gap(path), missing_archives(path)
+    except (sqlite3.Error, Malformed) as error:
+        fix = (
+            "stop the engine and move the file away; the engine fetches the entries from the agents"
+        )
+        yield Finding(_NAME, Status.MISSING, f"{path} cannot be read: {error}", fix)
+        return
+    if gap is not None:
+        fix = (
+            "restart the engine while the agents run; it fetches the entries from them: "
+            f"main.py engine --run-dir {shlex.quote(str(root))}"
+        )
+        yield Finding(_NAME, Status.MISSING, f"{path} has a gap: {gap}", fix)
+    if archives:
+        (entries, file), more = archives[0], len(archives) - 1
+        detail = f"{entries}: {file} does not exist{f' (and {more} more files)' if more else ''}"
+        fix = f"copy the files into {file.parent} from a backup"
+        yield Finding(_NAME, Status.MISSING, detail, fix)
+    if gap is None and not archives:
+        yield Finding(_NAME, Status.OK, "no gaps between the stored entries")
