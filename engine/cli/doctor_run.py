@@ -5,6 +5,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.finding import Finding, Status
 from engine.codec import Malformed
 from engine.paths import RunPaths
@@ -52,6 +53,7 @@ def examine_run(root: Path) -> Iterator[Finding]:
         yield Finding("name", Status.WARN, row.text, row.order)
     yield from (_service(row) for row in state.services.values())
     paths = RunPaths(root)
+    yield from ledger_faults(state.notices)
     yield from _swarm(state)
     yield from _losses(state, paths)
     yield from _actuator(paths)
