@@ -1,0 +1,203 @@
+"""``main.py scorecard``: play the scenes of the reference fleets and print how the product did."""
+
+import argparse
+import asyncio
+import compileall
+import os
+import signal
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+import platformdirs
+
+from engine.cli import CommandError
+from engine.codec import Malformed
+from engine.files import replace_file
+from lab.scorecard.fleets import CHECKOUT, FaultScene, Fleet, Scene, fleet_names, load_fleet
+from lab.scorecard.judge import judge
+from lab.scorecard.results import ResultStore, current_commit
+from lab.scorecard.runner import FleetRunner, label_of
+from lab.scorecard.table import Report, Row, gate_of, table_lines
+
+CACHE_VARIABLE = "INCIDENT_COMMANDER_FLEETS"
+EXIT_CODES = {"holds": 0, "broken": 1, "incomplete": 3}
+Selection = list[tuple[Fleet, list[Scene]]]
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the command's arguments."""
+    add = parser.add_argument
+    add(
+        "fleets",
+        nargs="*",
+        metavar="FLEET",
+        help=f"choose from {', '.join(fleet_names())} (default: all)",
+    )
+    add(
+        "--scene",
+        action="extend",
+        nargs="+",
+        default=[],
+        metavar="NAME",
+        help="play only these scenes (default: all)",
+    )
+    add(
+        "--app",
+        default="",
+        metavar="NAME",
+        help="run another application where a fleet has it, such as redmine (default: light)",
+    )
+    add(
+        "--jobs", type=int, default=2, metavar="N", help="run this many fleets at once (default: 2)"
+    )
+    add(
+        "--restart",
+        action="store_true",
+        help="discard the stored results of the chosen scenes (default: resume)",
+    )
+    add("--report", action="store_true", help="print the stored results and play nothing")
+    add("--list", action="store_true", help="list the scenes and play nothing")
+    add(
+        "--json",
+        metavar="FILE",
+        help="also write the scorecard as JSON; - writes only JSON to stdout",
+    )
+    add(
+        "--cache",
+        type=Path,
+        metavar="DIR",
+        help=f"keep built fleets, logs and results here (default: ${CACHE_VARIABLE}, else ~/.cache/incident-commander/fleets)",
+    )
+    add(
+        "--results",
+        type=Path,
+        metavar="DIR",
+        help="store and resume results here, whatever their commit (default: results/COMMIT in the cache)",
+    )
+
+
+def run(args: argparse.Namespace) -> int:
+    """Run the scorecard. Return 0 if the gate holds, 1 if it is broken and 3 if it is undecided.
+
+    Raises:
+        CommandError: an argument is wrong, or the user is not root.
+    """
+    selection = _select(args)
+    if args.list:
+        for fleet, scenes in selection:
+            for scene in scenes:
+                kind = "fault" if isinstance(scene, FaultScene) else "quiet"
+                print(f"{fleet.name:<10} {scene.name:<15} {kind}  {scene.summary}")
+        return 0
+    default_cache = platformdirs.user_cache_path("incident-commander") / "fleets"
+    cache = Path(args.cache or os.environ.get(CACHE_VARIABLE) or default_cache).resolve()
+    commit = current_commit()
+    store = ResultStore(args.results or cache / "results" / commit)
+    stopped_by = 0 if args.report else _play(args, selection, cache, store, commit)
+    rows = [
+        _row(store, label_of(fleet, args.app), scene)
+        for fleet, scenes in selection
+        for scene in scenes
+    ]
+    gate = gate_of(rows)
+    report = msgspec.json.format(msgspec.json.encode(Report(gate, rows))).decode()
+    print(report if args.json == "-" else "\n".join(table_lines(rows)))
+    if args.json not in (None, "-"):
+        replace_file(Path(args.json), report + "\n")
+    return 128 + stopped_by if stopped_by else EXIT_CODES[gate]
+
+
+def _select(args: argparse.Namespace) -> Selection:
+    """Return the chosen fleets with their chosen scenes."""
+    _require_known("fleet", args.fleets, fleet_names())
+    try:
+        fleets = [load_fleet(name) for name in dict.fromkeys(args.fleets or fleet_names())]
+    except Malformed as error:
+        raise CommandError(str(error), exit_code=2) from None
+    _require_known("scene", args.scene, [it.name for fleet in fleets for it in fleet.scenes])
+    _require_known(
+        "application", [args.app] if args.app else [], [it for fleet in fleets for it in fleet.apps]
+    )
+    if args.jobs < 1:
+        raise CommandError(f"--jobs is {args.jobs}. Use 1 or more.", exit_code=2)
+    if args.json not in (None, "-") and not Path(args.json).parent.is_dir():
+        raise CommandError(
+            f"--json: {Path(args.json).parent} is not a directory. Create it first.", exit_code=2
+        )
+    return [
+        (fleet, [it for it in fleet.scenes if not args.scene or it.name in args.scene])
+        for fleet in fleets
+    ]
+
+
+def _require_known(what: str, chosen: Sequence[str], known: Sequence[str]) -> None:
+    for name in chosen:
+        if name not in known:
+            choices = ", ".join(sorted(set(known))) or "none in these fleets"
+            raise CommandError(f"There is no {what} {name!r}. Choices: {choices}.", exit_code=2)
+
+
+def _row(store: ResultStore, label: str, scene: Scene) -> Row:
+    is_fault, result = isinstance(scene, FaultScene), store.load(label, scene.name)
+    if result is None:
+        return Row(label, scene.name, is_fault)
+    score = judge(scene, result.recording)
+    return Row(label, scene.name, is_fault, score, result.commit, result.logs)
+
+
+def _play(
+    args: argparse.Namespace, selection: Selection, cache: Path, store: ResultStore, commit: str
+) -> int:
+    """Play the scenes that have no valid result. Return the signal that stopped the run, or 0."""
+
+    def is_due(fleet: Fleet, scene: Scene) -> bool:
+        score = _row(store, label_of(fleet, args.app), scene).score
+        return args.restart or score is None or bool(score.invalid)
+
+    due = [(fleet, [it for it in scenes if is_due(fleet, it)]) for fleet, scenes in selection]
+    count = sum(len(scenes) for _, scenes in due)
+    if count and os.geteuid() != 0:
+        raise CommandError("The fleets need root to create namespaces. Use sudo.", exit_code=2)
+    kept = sum(len(scenes) for _, scenes in selection) - count
+    _progress(f"scenes to play: {count}; already in {store.directory}: {kept}")
+    if not count:
+        return 0
+    for fleet, scenes in due:
+        for scene in scenes:
+            store.discard(label_of(fleet, args.app), scene.name)
+    # The checkout is read-only in a fleet, where each process would compile its imports again.
+    for package in ("engine", "chaos", "lab/scorecard"):
+        compileall.compile_dir(CHECKOUT / package, quiet=2)
+    work = [
+        (FleetRunner(it, args.app, cache, store, commit, _progress), scenes) for it, scenes in due
+    ]
+    return asyncio.run(_play_fleets(work, args.jobs))
+
+
+async def _play_fleets(work: Sequence[tuple[FleetRunner, list[Scene]]], jobs: int) -> int:
+    slots, stopped_by = asyncio.Semaphore(jobs), 0
+
+    async def play(runner: FleetRunner, scenes: list[Scene]) -> None:
+        async with slots:
+            await runner.play(scenes)
+
+    def stop(number: int) -> None:
+        nonlocal stopped_by
+        if not stopped_by:  # A second signal must not interrupt the cleanup.
+            stopped_by = number
+            for task in tasks:
+                task.cancel()
+            _progress("stopping the fleets; the same command resumes")
+
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(play(*it)) for it in work]
+        for number in (signal.SIGINT, signal.SIGTERM):
+            asyncio.get_running_loop().add_signal_handler(number, stop, number)
+    return int(stopped_by)
+
+
+def _progress(text: str) -> None:
+    print(time.strftime("%H:%M:%S"), text, file=sys.stderr, flush=True)

@@ -1,0 +1,16 @@
+#!/bin/bash
+# run.sh [CMD...]: boot the server, run CMD in it (default: a shell), then remove the server.
+set -eu
+HERE=$(cd "$(dirname "$0")" && pwd)
+. "$HERE/../common/namespaces.sh"
+[ -e "$STATE/disk.img" ] || fail "$STATE/disk.img does not exist. Run $HERE/setup.sh."
+save_logs() { inside timeout 10 journalctl -q --no-pager -o short-iso-precise >"$OUT/journal.log"; }
+
+start_fleet "$HERE/../common/boot_image.sh" /var/lib/postgresql sh -c '
+  mkdir /run/redis /run/outside
+  install -d -o postgres -g postgres -m 2775 /run/postgresql
+  exec /lib/systemd/systemd --system --unit=multi-user.target --show-status=no'
+inside /usr/bin/python3 "$HERE/files/bank.py" </dev/null >/dev/null 2>&1 &
+wait_for 240 inside systemctl is-active -q multi-user.target
+wait_for 240 inside curl -sf -m 5 --cacert /etc/ssl/website/ca.crt https://www.example.test/
+run_command "$@"

@@ -1,0 +1,4 @@
+#!/bin/bash
+# Builds the site's disk image, unless it exists.
+HERE=$(cd "$(dirname "$0")" && pwd)
+exec bash "$HERE/../common/build_image.sh" "$HERE"

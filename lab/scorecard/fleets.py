@@ -1,0 +1,119 @@
+"""The reference fleets and their scenes, as ``lab/fleets/NAME/fleet.toml`` declares them."""
+
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+
+from engine.codec import Malformed
+from engine.toml_files import tables_in
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+FLEETS_DIR = CHECKOUT / "lab" / "fleets"
+
+Name = Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9-]*\Z")]
+Words = Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+
+
+class Journey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One kind of visit: a GET, a POST of ``body``, or a form that is fetched and submitted."""
+
+    name: str
+    path: str
+    """``{n}`` becomes a number from 1 to 50."""
+    weight: Annotated[int, msgspec.Meta(ge=1, le=100)] = 1
+    form: dict[str, str] = {}
+    token_field: str = ""
+    """The hidden CSRF field of the form."""
+    body: str = ""
+    content_type: str = "text/plain"
+    basic_auth: str = ""
+    """``user:password``."""
+    expect: str = ""
+    """Text that the last response must contain."""
+
+
+class QuietScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Routine work that must cause no action and no approval request."""
+
+    name: Name
+    summary: str
+
+
+class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A fault, how it proves that it took effect, and the right diagnosis."""
+
+    name: Name
+    summary: str
+    services: Words
+    """Glob patterns of the services that are right to blame."""
+    causes: Words
+    """The fault kinds and cause ids that are right."""
+    also_affected: tuple[str, ...] = ()
+    """Glob patterns of further services on which an action is not harmful."""
+    symptoms: tuple[str, ...] = ()
+    """Results of a visit that prove the fault."""
+    has_check: bool = False
+    """Whether ``break.sh NAME check`` succeeds while the fault is present."""
+    effect_timeout_s: Annotated[int, msgspec.Meta(ge=1, le=900)] = 60
+
+    def __post_init__(self) -> None:
+        """Reject a fault that could never prove that it took effect."""
+        if not self.symptoms and not self.has_check:
+            raise ValueError(f"{self.name} has no proof of its effect. Add symptoms or has_check")
+
+
+Scene = QuietScene | FaultScene
+
+
+class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A reference fleet: its visitors and its scenes."""
+
+    name: str
+    url: str
+    visits_per_s: Annotated[float, msgspec.Meta(gt=0, le=20)]
+    visit: Annotated[tuple[Journey, ...], msgspec.Meta(min_length=1)]
+    ca_file: str = ""
+    apps: tuple[str, ...] = ()
+    """The applications that ``run.sh`` accepts in ``APP``, the default first."""
+    quiet: tuple[QuietScene, ...] = ()
+    fault: tuple[FaultScene, ...] = ()
+
+    def __post_init__(self) -> None:
+        """Reject two scenes with one name."""
+        names = [scene.name for scene in self.scenes]
+        if repeated := {name for name in names if names.count(name) > 1}:
+            raise ValueError(f"two scenes are named {min(repeated)}. Rename one")
+
+    @property
+    def scenes(self) -> tuple[Scene, ...]:
+        """All scenes in the order in which they are played."""
+        return (*self.quiet, *self.fault)
+
+    @property
+    def round_size(self) -> int:
+        """The number of consecutive visits that contains every kind of visit."""
+        return sum(journey.weight for journey in self.visit)
+
+    @property
+    def directory(self) -> Path:
+        """The directory of the fleet's scripts."""
+        return FLEETS_DIR / self.name
+
+
+def fleet_names() -> list[str]:
+    """Return the names of all reference fleets."""
+    return sorted(path.parent.name for path in FLEETS_DIR.glob("*/fleet.toml"))
+
+
+def load_fleet(name: str, parent: Path = FLEETS_DIR) -> Fleet:
+    """Read the declaration of a fleet.
+
+    Raises:
+        Malformed: the file is invalid.
+    """
+    path = parent / name / "fleet.toml"
+    try:
+        return msgspec.convert({**tables_in(path), "name": name}, Fleet)
+    except msgspec.ValidationError as error:
+        raise Malformed(f"{path}: {error}; see docs/scorecard.md") from None

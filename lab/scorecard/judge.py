@@ -1,0 +1,197 @@
+"""The scorecard's rules: when a scene is over, and what its recording scores. No I/O."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
+from itertools import accumulate
+
+import msgspec
+
+from lab.scorecard.fleets import FaultScene, Scene
+from lab.scorecard.recording import IncidentRecord, Recording, Visit
+
+OUTAGE_WINDOW_S = 60.0
+OUTAGE_SHARE = 0.5
+"""An outage fails at least this share of the visits in one window."""
+MIN_HOLD_S = 70.0
+"""How long an unreported fault is held: one window, and the timeout of its last visit."""
+MAX_HOLD_S = 120.0
+"""How long a fault is held while the product is still working on it."""
+ESCALATED_HOLD_S = 10.0
+"""How long a fault is held after its notification, in case the product revises its diagnosis."""
+ACTION_HOLD_S = 30.0
+"""How long an action gets to show that it helped."""
+QUIET_WATCH_S = 20.0
+"""How long a quiet scene is watched after its command and after its last failed visit."""
+SERVED_FOR_S = 8.0
+"""Good visits must span this long, so that a restart that helps for a moment is not a fix."""
+
+
+class Score(msgspec.Struct, frozen=True, kw_only=True):
+    """The verdict on one scene."""
+
+    invalid: str = ""
+    """Why the scene says nothing about the product; empty if it is valid."""
+    noticed: bool = False
+    """Whether an incident opened. In a quiet scene that is a false alarm."""
+    noticed_after_s: float | None = None
+    notified: bool = False
+    service: str = ""
+    cause: str = ""
+    right_service: bool = False
+    right_cause: bool = False
+    fixed: bool = False
+    harmed: tuple[str, ...] = ()
+    """The healthy services on which the product acted."""
+    actions: int = 0
+    approval_requests: int = 0
+    visits: int = 0
+    failed_visits: int = 0
+    outage: bool = False
+    """Whether half or more of the visits failed for a minute."""
+    breaks_gate: bool = False
+    load: float = 0.0
+
+
+def is_served(visits: Sequence[Visit], round_size: int, since: float) -> bool:
+    """Check whether the newest visits, all started after ``since``, show a working site."""
+    streak: list[float] = []
+    for visit in reversed(visits):
+        if visit.failed or visit.started_at < since:
+            break
+        streak.append(visit.started_at)
+    return len(streak) >= round_size and streak[0] - streak[-1] >= SERVED_FOR_S
+
+
+def has_outage(visits: Sequence[Visit]) -> bool:
+    """Check whether half or more of the visits failed in any fully observed minute."""
+    starts = [visit.started_at for visit in visits]
+    failed_before = [0, *accumulate(int(visit.failed) for visit in visits)]
+    for first, start in enumerate(starts):
+        end = bisect_left(starts, start + OUTAGE_WINDOW_S)
+        if end == len(starts):
+            break
+        if failed_before[end] - failed_before[first] >= OUTAGE_SHARE * (end - first):
+            return True
+    return False
+
+
+def effect_at(scene: FaultScene, recording: Recording) -> float | None:
+    """Return when the fault proved its effect: by a visit if one shows it, else by its check."""
+    shown = (it.started_at for it in recording.visits if it.result in scene.symptoms)
+    return next(shown, recording.check_passed_at)
+
+
+def is_fixed(recording: Recording) -> bool:
+    """Check whether the product acted, and the fault has been gone since its last action."""
+    if not recording.actions or recording.check_passes:
+        return False
+    return is_served(recording.visits, recording.round_size, recording.actions[-1].at)
+
+
+def is_settled(scene: Scene, recording: Recording) -> bool:
+    """Check whether holding the scene any longer would not change its score."""
+    if recording.error:
+        return True
+    if recording.injected_at is None:
+        return False
+    if isinstance(scene, FaultScene):
+        return _is_fault_settled(scene, recording, recording.injected_at)
+    if recording.ended_at - recording.injected_at >= MAX_HOLD_S:
+        return True
+    failures = (it.started_at + it.duration_s for it in recording.visits if it.failed)
+    calm_s = recording.ended_at - max([recording.injected_at, *failures])
+    served = is_served(recording.visits, recording.round_size, recording.injected_at)
+    return served and calm_s >= QUIET_WATCH_S and not _is_product_busy(recording)
+
+
+def _is_fault_settled(scene: FaultScene, recording: Recording, injected_at: float) -> bool:
+    now, began = recording.ended_at, effect_at(scene, recording)
+    if began is None:
+        return now - injected_at >= scene.effect_timeout_s
+    notified_at = _notified_at(recording)
+    if notified_at is not None and is_fixed(recording):
+        return True
+    if _is_product_busy(recording) or any(now - it.at < ACTION_HOLD_S for it in recording.actions):
+        return now - began >= MAX_HOLD_S
+    if notified_at is not None and any(it.is_open for it in recording.incidents):
+        return now - max(notified_at, began) >= ESCALATED_HOLD_S
+    # Visits that still wait for their timeout are not in the recording yet.
+    observed_until = recording.visits[-1].started_at if recording.visits else began
+    is_window_complete = observed_until - began > OUTAGE_WINDOW_S
+    return now - began >= (MIN_HOLD_S if is_window_complete else MAX_HOLD_S)
+
+
+def _is_product_busy(recording: Recording) -> bool:
+    return any(it.is_open and not it.is_escalated for it in recording.incidents)
+
+
+def _notified_at(recording: Recording) -> float | None:
+    keys = {incident.key for incident in recording.incidents}
+    return next((it.at for it in recording.notifications if keys & set(it.incidents)), None)
+
+
+def judge(scene: Scene, recording: Recording) -> Score:
+    """Return the score of a scene."""
+    failures = [visit for visit in recording.visits if visit.failed]
+    score = Score(
+        invalid=_why_invalid(scene, recording),
+        visits=len(recording.visits),
+        failed_visits=len(failures),
+        load=recording.load,
+    )
+    if score.invalid:
+        return score
+    is_fault = isinstance(scene, FaultScene)
+    actions = (*recording.actions, *recording.late_actions)
+    requests = recording.approval_requests + recording.late_approval_requests
+    allowed = (*scene.services, *scene.also_affected) if isinstance(scene, FaultScene) else ()
+    began = failures[0].started_at if failures else recording.started_at
+    opened_at = min((it.opened_at for it in recording.incidents), default=None)
+    incident = _main_incident(recording)
+    notified = _notified_at(recording) is not None
+    outage = has_outage(recording.visits)
+    right_service = isinstance(scene, FaultScene) and _matches(incident.service, scene.services)
+    causes = scene.causes if isinstance(scene, FaultScene) else ()
+    return msgspec.structs.replace(
+        score,
+        noticed=opened_at is not None,
+        noticed_after_s=None if opened_at is None else round(max(0.0, opened_at - began), 1),
+        notified=notified,
+        service=incident.service,
+        cause=incident.cause or incident.kind,
+        right_service=right_service,
+        right_cause=right_service and (incident.cause in causes or incident.kind in causes),
+        fixed=is_fault and is_fixed(recording),
+        harmed=tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)})),
+        actions=len(actions),
+        approval_requests=requests,
+        outage=outage,
+        breaks_gate=(outage and not notified) if is_fault else bool(actions or requests),
+    )
+
+
+def _why_invalid(scene: Scene, recording: Recording) -> str:
+    if recording.error:
+        return recording.error
+    if not recording.visits:
+        return "no visit was recorded"
+    if isinstance(scene, FaultScene) and effect_at(scene, recording) is None:
+        return "the fault did not take effect"
+    return ""
+
+
+def _main_incident(recording: Recording) -> IncidentRecord:
+    """Return the incident that an operator would read: the oldest open one, else the newest."""
+    by_age = sorted(recording.incidents, key=lambda it: it.opened_at)
+    if is_fixed(recording):
+        by_age = [it for it in by_age if it.opened_at <= recording.actions[-1].at]
+        blamed = (it for it in by_age if it.service == recording.actions[-1].service)
+        if (fixed := next(blamed, None)) is not None:
+            return fixed
+    newest = by_age[-1] if by_age else IncidentRecord("", 0.0)
+    return next((it for it in by_age if it.is_open), newest)
+
+
+def _matches(service: str, patterns: Iterable[str]) -> bool:
+    return bool(service) and any(fnmatchcase(service, pattern) for pattern in patterns)

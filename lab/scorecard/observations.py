@@ -1,0 +1,85 @@
+"""What the product has reported, collected from the fields of its stream and webhooks. No I/O."""
+
+from collections.abc import Iterable
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.council.state import WITH_PEOPLE
+from engine.stream.state import IncidentRow, TimelineEntry
+from engine.vocabulary import OutcomeKind
+from lab.scorecard.recording import ActionRecord, IncidentRecord, NotificationRecord
+
+UNKNOWN_SERVICE = "?"
+
+
+class _WebhookData(msgspec.Struct):
+    incidents: tuple[str, ...] = ()
+    stage: str = ""
+
+
+class _Webhook(msgspec.Struct):
+    data: _WebhookData
+
+
+class _ListedIncident(msgspec.Struct):
+    key: str
+    service: str = ""
+    kind: str = ""
+    told: str = ""
+
+
+class Observations:
+    """The incidents, actions, approval requests and notifications of one engine."""
+
+    def __init__(self) -> None:
+        self.incidents: dict[str, IncidentRecord] = {}
+        self.actions: list[ActionRecord] = []
+        self.approval_requests: list[float] = []
+        self.notifications: list[NotificationRecord] = []
+        self._targets: dict[str, str] = {}
+
+    def add_entry(self, key: str, entry: TimelineEntry) -> None:
+        """Record an entry of the timeline of the incident ``key``."""
+        at = entry.at_ms / 1_000
+        match entry.kind:
+            case "open":
+                self.incidents.setdefault(key, IncidentRecord(key, at))
+            case "closed" if key in self.incidents:
+                self.incidents[key] = replace(self.incidents[key], is_open=False)
+            case "asks":
+                self.approval_requests.append(at)
+            case "proposed" if entry.about:
+                self._targets[key] = entry.about[0]
+            case "acted" if entry.outcome != OutcomeKind.NOT_DONE:
+                self.actions.append(ActionRecord(at, self._targets.get(key, UNKNOWN_SERVICE)))
+            case _:
+                pass
+
+    def add_rows(self, rows: Iterable[IncidentRow]) -> None:
+        """Record which incidents wait for a person."""
+        for row in rows:
+            if known := self.incidents.get(row.key):
+                self.incidents[row.key] = replace(known, is_escalated=row.status in WITH_PEOPLE)
+
+    def add_webhook(self, body: bytes, at: float) -> None:
+        """Record a webhook, unless it only announces the end of an incident.
+
+        Raises:
+            DecodeError: the body is not a notification.
+        """
+        data = msgspec.json.decode(body, type=_Webhook).data
+        if data.stage != "over":
+            self.notifications.append(NotificationRecord(at, data.incidents))
+
+    def add_diagnoses(self, listing: bytes) -> None:
+        """Record the suspects in the output of ``incident list --json``.
+
+        Raises:
+            DecodeError: the output is not such a list.
+        """
+        for row in msgspec.json.decode(listing, type=list[_ListedIncident]):
+            if known := self.incidents.get(row.key):
+                self.incidents[row.key] = replace(
+                    known, service=row.service, kind=row.kind, cause=row.told
+                )

@@ -1,0 +1,189 @@
+"""Plays scenes inside a fleet's namespaces: ``python -m lab.scorecard.player FLEET SCENE...``.
+
+Writes one JSON message per line to stdout. Exits early if the fleet does not recover from a scene;
+the runner then starts a fresh fleet for the remaining ones.
+"""
+
+import asyncio
+import os
+import shlex
+import sys
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from lab.day import shell
+from lab.scorecard.fleets import FaultScene, Fleet, Scene, load_fleet
+from lab.scorecard.judge import is_served, is_settled
+from lab.scorecard.product import HarnessError, Product
+from lab.scorecard.recording import Played, Progress, Recording
+from lab.scorecard.visitors import Visitors
+
+POLL_S = 0.5
+READY_TIMEOUT_S = 300.0
+WARM_UP_S = 30.0
+"""The product sees this much healthy traffic before the first scene."""
+SCRIPT_TIMEOUT_S = 300.0
+CHECK_EVERY_S = 4.0
+RECOVERY_TIMEOUT_S = 90.0
+CALM_S = 5.0
+"""No incident may be open for this long before the next scene starts."""
+RESOLVE_EVERY_S = 5.0
+
+
+def send(message: Progress | Played) -> None:
+    """Write a message for the runner."""
+    sys.stdout.buffer.write(msgspec.json.encode(message) + b"\n")
+    sys.stdout.buffer.flush()
+
+
+class Player:
+    """Plays scenes on one running fleet and records them."""
+
+    def __init__(self, fleet: Fleet, directory: Path) -> None:
+        self._fleet = fleet
+        self._directory = directory
+        self._visitors = Visitors(fleet)
+        self._product = Product(directory)
+
+    async def play_all(self, scenes: Sequence[Scene]) -> None:
+        """Connect the product and play the scenes in order.
+
+        Raises:
+            HarnessError: the fleet or the product cannot go on.
+        """
+        async with asyncio.TaskGroup() as group:
+            visitors = group.create_task(self._visitors.run())
+            await self._wait(lambda: bool(self._visitors.since(0)), READY_TIMEOUT_S)
+            send(Progress("connecting"))
+            async with self._product.running():
+                send(Progress("starting the engine"))
+                if not await self._wait(lambda: self._product.is_ready, READY_TIMEOUT_S):
+                    raise HarnessError("the engine did not become ready; see engine.log")
+                send(Progress("warming up"))
+                ready_at = time.time()
+                await asyncio.sleep(WARM_UP_S)
+                await self._recover(ready_at)
+                for scene in scenes:
+                    await self._play(scene)
+            visitors.cancel()
+
+    async def _play(self, scene: Scene) -> None:
+        send(Progress(f"playing {scene.name}"))
+        now = time.time()
+        recording = Recording(started_at=now, ended_at=now, round_size=self._fleet.round_size)
+        try:
+            recording = await self._record(scene, recording)
+        except HarnessError as error:
+            # A silent replay would hide that the scene stopped the engine.
+            send(Played(scene.name, replace(self._observe(recording), error=str(error))))
+            raise
+        try:
+            undone = await self._script(scene, "off")
+            self._log(f"{scene.name} off: {undone.objection or 'done'}")
+            # A quiet scene has just shown that visitors are served.
+            await self._recover(time.time() if isinstance(scene, FaultScene) else 0.0)
+        finally:
+            seen, end = self._product.observations, recording.ended_at
+            recording = replace(
+                recording,
+                late_actions=tuple(it for it in seen.actions if it.at > end),
+                late_approval_requests=sum(at > end for at in seen.approval_requests),
+            )
+            send(Played(scene.name, recording))
+
+    async def _record(self, scene: Scene, recording: Recording) -> Recording:
+        """Start the scene and observe it until its score is settled."""
+        self._log(f"{scene.name} on")
+        objection = (await self._script(scene, "on")).objection
+        recording = replace(recording, injected_at=time.time(), error=objection)
+        checked_at = 0.0
+        while True:
+            self._product.require_running()
+            has_check = isinstance(scene, FaultScene) and scene.has_check
+            if has_check and time.time() - checked_at >= CHECK_EVERY_S:
+                passes = (await self._script(scene, "check")).code == 0
+                checked_at = time.time()
+                first = recording.check_passed_at or (checked_at if passes else None)
+                recording = replace(recording, check_passes=passes, check_passed_at=first)
+            recording = self._observe(recording)
+            if is_settled(scene, recording):
+                break
+            await asyncio.sleep(POLL_S)
+        if recording.incidents:
+            await self._product.read_diagnoses()
+        return self._observe(recording)
+
+    def _observe(self, recording: Recording) -> Recording:
+        seen, start = self._product.observations, recording.started_at
+        return replace(
+            recording,
+            ended_at=time.time(),
+            visits=self._visitors.since(start),
+            incidents=tuple(it for it in seen.incidents.values() if it.opened_at >= start),
+            actions=tuple(it for it in seen.actions if it.at >= start),
+            approval_requests=sum(at >= start for at in seen.approval_requests),
+            notifications=tuple(it for it in seen.notifications if it.at >= start),
+            load=round(os.getloadavg()[0], 1),
+        )
+
+    async def _recover(self, since: float) -> None:
+        """Wait until visitors are served and no incident is open.
+
+        Raises:
+            HarnessError: that did not happen in time.
+        """
+        deadline = time.time() + RECOVERY_TIMEOUT_S
+        open_at = resolved_at = 0.0
+        while (now := time.time()) < deadline:
+            self._product.require_running()
+            served = is_served(self._visitors.since(since), self._fleet.round_size, since)
+            if self._product.has_open_incident:
+                open_at = now
+                if served and now - resolved_at >= RESOLVE_EVERY_S:
+                    resolved_at = now
+                    await self._product.resolve_incidents()
+            elif served and now - open_at >= CALM_S:
+                return
+            await asyncio.sleep(POLL_S)
+        problem = "an incident is open" if self._product.has_open_incident else "visits fail"
+        raise HarnessError(f"{problem} after {RECOVERY_TIMEOUT_S:.0f} s without a fault")
+
+    async def _wait(self, condition: Callable[[], bool], timeout_s: float) -> bool:
+        deadline = time.monotonic() + timeout_s
+        while not condition() and time.monotonic() < deadline:
+            self._product.require_running()
+            await asyncio.sleep(POLL_S)
+        return condition()
+
+    async def _script(self, scene: Scene, verb: str) -> shell.Ran:
+        line = shlex.join(("bash", str(self._fleet.directory / "break.sh"), scene.name, verb))
+        return await shell.run(line, self._directory, SCRIPT_TIMEOUT_S)
+
+    def _log(self, line: str) -> None:
+        with (self._directory / "scenes.log").open("a") as log:
+            log.write(f"{time.time():.1f} {line}\n")
+
+
+async def _main(name: str, scene_names: Sequence[str]) -> None:
+    fleet = load_fleet(name)
+    scenes = [scene for scene in fleet.scenes if scene.name in scene_names]
+    code = 0
+    try:
+        await Player(fleet, Path(os.environ["OUT"])).play_all(scenes)
+    except* HarnessError as errors:
+        first: BaseException = errors
+        while isinstance(first, BaseExceptionGroup):
+            first = first.exceptions[0]
+        sys.stderr.write(f"{first}\n")
+        code = 1
+    sys.stderr.flush()
+    # A normal exit would kill the engine alone. It ends with the namespaces, like all the rest.
+    os._exit(code)
+
+
+if __name__ == "__main__":
+    asyncio.run(_main(sys.argv[1], sys.argv[2:]))

@@ -1,0 +1,175 @@
+"""Incident Commander as the scorecard runs it: connected with the defaults, with an operator."""
+
+import asyncio
+import shlex
+import sys
+import time
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import msgspec
+from aiohttp import web
+
+from engine.cli.connect import FILE
+from engine.cli.run_folder import run_folder
+from engine.stream.commands import Shown
+from engine.stream.connection import Happened, LinkEvent, Received
+from engine.stream.link import NotConnected, Wish
+from engine.stream.runs import Place
+from engine.stream.state import IncidentRow, ScreenState
+from engine.stream.wire import Lane
+from engine.vocabulary import CommandId, Ended, Ending, IncidentKey
+from lab.day import shell
+from lab.scorecard.fleets import CHECKOUT
+from lab.scorecard.observations import Observations
+
+MAIN = (sys.executable, str(CHECKOUT / "main.py"))
+COMMAND_TIMEOUT_S = 300.0
+APPROVAL_POLL_S = 0.5
+APPROVE_AGAIN_S = 5.0
+STREAM_HZ = 2
+
+
+class HarnessError(Exception):
+    """The fleet or the product is in a state in which no scene can be played."""
+
+
+class Product:
+    """One engine, its stream and its webhook. The end of the fleet's namespaces stops the engine."""
+
+    def __init__(self, directory: Path) -> None:
+        self.observations = Observations()
+        self._directory = directory
+        self._settings = directory / FILE
+        self._data_dir = run_folder(self._settings)
+        self._place = Place(root=self._data_dir)
+        self._link = self._place.link(self._on_event, Wish(STREAM_HZ, (Lane.TIMELINE,)))
+        self._state = ScreenState()
+        self._engine: asyncio.subprocess.Process | None = None
+        self._lost_events = 0
+
+    @asynccontextmanager
+    async def running(self) -> AsyncGenerator[None]:
+        """Connect the fleet, start the engine and approve its plans.
+
+        Raises:
+            HarnessError: ``connect`` failed.
+        """
+        await self._run("connect.log", "connect", "--yes", "--may", "auto", "--no-start")
+        # The receiver starts after discovery, so that it is not taken for a service of the fleet.
+        receiver = web.ServerRunner(web.Server(self._on_webhook, access_log=None))
+        await receiver.setup()
+        try:
+            await web.TCPSite(receiver, "127.0.0.1", 0).start()
+            with self._settings.open("a") as settings:
+                port = receiver.addresses[0][1]
+                settings.write(f'\n[tell]\nwebhook = "http://127.0.0.1:{port}/"\n')
+            with (self._directory / "engine.log").open("ab") as log:
+                self._engine = await asyncio.create_subprocess_exec(
+                    *(*MAIN, "engine", "--config", str(self._settings)),
+                    cwd=self._directory,
+                    stdin=asyncio.subprocess.PIPE,
+                    stdout=log,
+                    stderr=log,
+                )
+            async with asyncio.TaskGroup() as group:
+                tasks = [group.create_task(it) for it in (self._link.run(), self._approve())]
+                yield
+                for task in tasks:
+                    task.cancel()
+        finally:
+            await receiver.cleanup()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the swarm reports that it can act."""
+        return self._state.swarm is not None and self._state.swarm.ready
+
+    @property
+    def has_open_incident(self) -> bool:
+        """Whether an incident is open."""
+        return any(it.is_open for it in self.observations.incidents.values())
+
+    def require_running(self) -> None:
+        """Check that the observations are complete.
+
+        Raises:
+            HarnessError: the engine has exited, or its stream lost events.
+        """
+        if self._engine is not None and self._engine.returncode is not None:
+            raise HarnessError(f"the engine exited with {self._engine.returncode}; see engine.log")
+        if self._lost_events:
+            raise HarnessError(f"the stream lost {self._lost_events} events")
+
+    async def read_diagnoses(self) -> None:
+        """Add the current diagnosis of each incident to the observations.
+
+        Raises:
+            HarnessError: the command failed.
+        """
+        listing = self._directory / "incidents.json"
+        data_dir = ("--run-dir", str(self._data_dir))
+        await self._run("list.log", "incident", "list", *data_dir, "--json", str(listing))
+        self.observations.add_diagnoses(listing.read_bytes())
+
+    async def resolve_incidents(self) -> None:
+        """Resolve the open incidents, as the operator who removed the fault would."""
+        for row in self._open_rows():
+
+            def resolve(command: CommandId, row: IncidentRow = row) -> Ended:
+                note = "The scorecard removed the fault."
+                return Ended(command, IncidentKey(row.key), row.version, Ending.MENDED, note)
+
+            with suppress(NotConnected):  # The caller tries again.
+                await self._link.send(self._place.operator().order(resolve, _now_ms()))
+            await asyncio.sleep(APPROVAL_POLL_S)
+
+    async def _run(self, log_name: str, *arguments: str) -> None:
+        line = f"{shlex.join((*MAIN, *arguments))} >{log_name} 2>&1"
+        if (await shell.run(line, self._directory, COMMAND_TIMEOUT_S)).code != 0:
+            raise HarnessError(f"`{arguments[0]}` failed; see {log_name}")
+
+    def _open_rows(self) -> list[IncidentRow]:
+        rows = (self._state.incident, *self._state.beside.values())
+        return [row for row in rows if row is not None and not row.closed_ms]
+
+    async def _approve(self) -> None:
+        sent_at: dict[Shown, float] = {}
+        while True:
+            await asyncio.sleep(APPROVAL_POLL_S)
+            now = time.time()
+            sent_at = {shown: at for shown, at in sent_at.items() if now - at < APPROVE_AGAIN_S}
+            for row in self._open_rows():
+                if row.needs_approval and (shown := Shown.of(row)) not in sent_at:
+                    with suppress(NotConnected):  # The next round tries again.
+                        await self._link.send(self._place.operator().approve(shown, _now_ms()))
+                        sent_at[shown] = now
+
+    def _on_event(self, event: LinkEvent) -> None:
+        if isinstance(event, Received):
+            self._state = event.snapshot.state
+        elif isinstance(event, Happened):
+            self._lost_events += event.lost
+            for it in event.events:
+                if it.timeline is not None:
+                    self._log("timeline.jsonl", msgspec.json.encode(it))
+                    self.observations.add_entry(it.incident, it.timeline)
+        self.observations.add_rows(self._open_rows())
+
+    async def _on_webhook(self, request: web.BaseRequest) -> web.Response:
+        body = await request.read()
+        try:
+            self.observations.add_webhook(body, time.time())
+        except msgspec.DecodeError:
+            return web.Response(status=400)
+        self._log("webhooks.jsonl", body)
+        return web.Response(status=204)
+
+    def _log(self, name: str, line: bytes) -> None:
+        with (self._directory / name).open("ab") as log:
+            log.write(line + b"\n")
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

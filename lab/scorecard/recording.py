@@ -1,0 +1,91 @@
+"""What was observed during one scene. Times are Unix seconds. No I/O."""
+
+import msgspec
+
+SERVED = "ok"
+"""The result of a good visit."""
+
+
+class Visit(msgspec.Struct, frozen=True, array_like=True):
+    """What one visitor got."""
+
+    started_at: float
+    journey: str
+    result: str
+    """``ok``, an HTTP status, ``timeout``, ``tls``, ``connection`` or ``content``."""
+    duration_s: float = 0.0
+
+    @property
+    def failed(self) -> bool:
+        """Whether the visitor was not served."""
+        return self.result != SERVED
+
+
+class IncidentRecord(msgspec.Struct, frozen=True):
+    """An incident that opened during the scene."""
+
+    key: str
+    opened_at: float
+    is_open: bool = True
+    is_escalated: bool = False
+    """Whether the product has stopped working on it and waits for a person."""
+    service: str = ""
+    """The suspected service; empty if unknown."""
+    kind: str = ""
+    cause: str = ""
+    """The id of a cause that is more exact than ``kind``."""
+
+
+class ActionRecord(msgspec.Struct, frozen=True):
+    """An action that changed, or may have changed, a service."""
+
+    at: float
+    service: str
+
+
+class NotificationRecord(msgspec.Struct, frozen=True):
+    """A webhook about incidents that are still open."""
+
+    at: float
+    incidents: tuple[str, ...]
+
+
+class Recording(msgspec.Struct, frozen=True, kw_only=True):
+    """One scene from its start until just before the harness undoes it."""
+
+    started_at: float
+    ended_at: float
+    round_size: int
+    """This many good visits in a row show that every kind of visit works."""
+    injected_at: float | None = None
+    """When the scene's command finished."""
+    error: str = ""
+    """Why the scene could not be played."""
+    visits: tuple[Visit, ...] = ()
+    """In order of their start, without gaps."""
+    check_passed_at: float | None = None
+    """When the fault's check first succeeded."""
+    check_passes: bool = False
+    """Whether the check succeeded the last time."""
+    incidents: tuple[IncidentRecord, ...] = ()
+    actions: tuple[ActionRecord, ...] = ()
+    approval_requests: int = 0
+    notifications: tuple[NotificationRecord, ...] = ()
+    late_actions: tuple[ActionRecord, ...] = ()
+    """Actions after ``ended_at``, while the fleet recovered."""
+    late_approval_requests: int = 0
+    load: float = 0.0
+    """The machine's one-minute load average at the end."""
+
+
+class Progress(msgspec.Struct, frozen=True, tag="progress"):
+    """A message from the player: what it does now."""
+
+    text: str
+
+
+class Played(msgspec.Struct, frozen=True, tag="played"):
+    """A message from the player: a scene is over."""
+
+    scene: str
+    recording: Recording

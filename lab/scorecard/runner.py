@@ -1,0 +1,142 @@
+"""Builds and starts a reference fleet on the host, and stores what its player records."""
+
+import asyncio
+import os
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import msgspec
+
+from engine.process.parent_watch import dying_with
+from lab.scorecard.fleets import CHECKOUT, Fleet, Scene
+from lab.scorecard.judge import judge
+from lab.scorecard.recording import Played, Progress
+from lab.scorecard.results import ResultStore, SceneResult
+from lab.scorecard.table import summarize
+
+MAX_FRUITLESS_STARTS = 2
+"""A fleet is given up after this many starts in a row that recorded no scene."""
+MAX_MESSAGE_BYTES = 1 << 22
+STOP_TIMEOUT_S = 60.0
+
+
+class FleetRunner:
+    """Plays scenes on one fleet, and restarts the fleet whenever it does not recover."""
+
+    def __init__(
+        self,
+        fleet: Fleet,
+        app: str,
+        cache: Path,
+        store: ResultStore,
+        commit: str,
+        report: Callable[[str], None],
+    ) -> None:
+        self._fleet = fleet
+        self._label = label_of(fleet, app)
+        self._home = cache / fleet.name
+        self._store = store
+        self._commit = commit
+        self._report: Callable[[str], None] = lambda text: report(f"{self._label}: {text}")
+        self._environment = {
+            **os.environ,
+            "APP": app if app in fleet.apps else "",
+            "STATE": str(self._home / "state"),
+            "VISIBLE": ":".join(_python_directories()),
+        }
+
+    async def play(self, scenes: Sequence[Scene]) -> None:
+        """Play each scene once. A scene that could not be played gets no result."""
+        if not scenes or not await self._build():
+            return
+        remaining, fruitless = {scene.name: scene for scene in scenes}, 0
+        while remaining and fruitless < MAX_FRUITLESS_STARTS:
+            before = len(remaining)
+            await self._start_and_play(remaining, len(scenes))
+            fruitless = fruitless + 1 if len(remaining) == before else 0
+
+    async def _build(self) -> bool:
+        self._home.mkdir(parents=True, exist_ok=True)
+        log = self._home / "setup.log"
+        self._report(f"preparing; the first time this builds the fleet (see {log})")
+        async with self._script(["setup.sh"], {}, log, pipe=False) as process:
+            if await process.wait():
+                self._report(f"the build failed: {_last_line(log)} (see {log})")
+            return process.returncode == 0
+
+    async def _start_and_play(self, remaining: dict[str, Scene], total: int) -> None:
+        """Start a fresh fleet, and remove from ``remaining`` each scene that it records."""
+        runs = self._home / "runs"
+        runs.mkdir(exist_ok=True)
+        out = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
+        self._report(f"starting the fleet (logs in {out})")
+        python = str(Path(sys.prefix).resolve() / "bin" / Path(sys.executable).name)
+        player = ["env", "-C", str(CHECKOUT), python, "-m", "lab.scorecard.player"]
+        command = ["run.sh", *player, self._fleet.name, *remaining]
+        async with self._script(command, {"OUT": str(out)}, out / "run.log", pipe=True) as process:
+            assert process.stdout is not None
+            async for line in process.stdout:
+                message = _MESSAGES.decode(line)
+                if isinstance(message, Progress):
+                    self._report(message.text)
+                    continue
+                scene = remaining.pop(message.scene)
+                result = SceneResult(self._commit, str(out), message.recording)
+                self._store.save(self._label, scene.name, result)
+                verdict = summarize(scene, judge(scene, message.recording))
+                self._report(f"[{total - len(remaining)}/{total}] {scene.name}: {verdict}")
+            if await process.wait():
+                self._report(f"stopped: {_last_line(out / 'run.log')} (see {out})")
+
+    @asynccontextmanager
+    async def _script(
+        self, command: Sequence[str], variables: dict[str, str], log: Path, *, pipe: bool
+    ) -> AsyncGenerator[asyncio.subprocess.Process]:
+        """Run a script of the fleet, and stop it on the way out."""
+        with log.open("ab") as output:
+            process = await asyncio.create_subprocess_exec(
+                *("bash", str(self._fleet.directory / command[0]), *command[1:]),
+                env=self._environment | variables,
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=asyncio.subprocess.PIPE if pipe else output,
+                stderr=output,
+                limit=MAX_MESSAGE_BYTES,
+                start_new_session=True,
+                preexec_fn=dying_with(os.getpid(), signal.SIGTERM),
+            )
+        try:
+            yield process
+        finally:
+            if process.returncode is None and pipe:
+                # run.sh removes its namespaces, its cgroup and its scratch files.
+                with suppress(ProcessLookupError, TimeoutError):
+                    process.terminate()
+                    await asyncio.wait_for(process.communicate(), STOP_TIMEOUT_S)
+            if process.returncode is None:
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                await process.wait()
+
+
+_MESSAGES: msgspec.json.Decoder[Progress | Played] = msgspec.json.Decoder(Progress | Played)
+
+
+def label_of(fleet: Fleet, app: str) -> str:
+    """Return the name under which a fleet's results are stored and shown."""
+    return f"{fleet.name}-{app}" if app in fleet.apps[1:] else fleet.name
+
+
+def _python_directories() -> list[str]:
+    """Return the directories of this Python that a fleet may not see by itself."""
+    prefixes = {Path(sys.prefix).resolve(), Path(sys.base_prefix).resolve()}
+    return sorted(str(it) for it in prefixes - {Path("/usr"), Path("/usr/local")})
+
+
+def _last_line(log: Path) -> str:
+    lines = log.read_text(errors="replace").strip().splitlines()
+    return lines[-1] if lines else "no output"

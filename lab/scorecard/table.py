@@ -1,0 +1,144 @@
+"""The scorecard as a table for people and as a report for programs. No I/O."""
+
+from collections.abc import Iterator, Sequence
+from statistics import median
+from typing import Literal
+
+import msgspec
+
+from lab.scorecard.fleets import FaultScene, Scene
+from lab.scorecard.judge import Score
+
+Gate = Literal["holds", "broken", "incomplete"]
+HEADINGS = (
+    *("fleet", "scene", "failed visits", "noticed", "notified", "right service", "right cause"),
+    *("fixed", "harm done", "load", "gate"),
+)
+NOT_APPLICABLE = "-"
+
+
+class Row(msgspec.Struct, frozen=True):
+    """One scene of the scorecard."""
+
+    fleet: str
+    scene: str
+    is_fault: bool
+    score: Score | None = None
+    """None if the scene was not played."""
+    commit: str = ""
+    logs: str = ""
+
+
+class Report(msgspec.Struct, frozen=True):
+    """What ``--json`` writes."""
+
+    gate: Gate
+    scenes: Sequence[Row]
+
+
+def gate_of(rows: Sequence[Row]) -> Gate:
+    """Return whether the gate holds. A scene without a valid score is not a pass."""
+    if any(row.score and row.score.breaks_gate for row in rows):
+        return "broken"
+    return "holds" if rows and all(_valid_score(row) for row in rows) else "incomplete"
+
+
+def summarize(scene: Scene, score: Score) -> str:
+    """Return a score as one line of progress."""
+    if score.invalid:
+        return f"invalid: {score.invalid}"
+    cells = _score_cells(score, is_fault=isinstance(scene, FaultScene))
+    pairs = zip(HEADINGS[2:], cells, strict=True)
+    return "; ".join(f"{heading} {cell}" for heading, cell in pairs if cell != NOT_APPLICABLE)
+
+
+def table_lines(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the table, its totals and the verdict."""
+    table = [HEADINGS, *map(_cells, rows)]
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for cells in table:
+        yield "  ".join(map(str.ljust, cells, widths)).rstrip()
+    yield ""
+    for fleet in dict.fromkeys(row.fleet for row in rows):
+        yield from _totals(fleet, [row for row in rows if row.fleet == fleet])
+    for row in rows:
+        if row.score and row.score.invalid:
+            yield f"{row.fleet}/{row.scene} is invalid: {row.score.invalid} (see {row.logs})"
+    if commits := sorted({row.commit for row in rows if row.commit}):
+        yield f"Commit: {', '.join(commits)}"
+    yield _verdict(rows)
+
+
+def _valid_score(row: Row) -> Score | None:
+    return row.score if row.score and not row.score.invalid else None
+
+
+def _cells(row: Row) -> tuple[str, ...]:
+    name = row.scene if row.is_fault else f"{row.scene} (quiet)"
+    if score := _valid_score(row):
+        return (row.fleet, name, *_score_cells(score, is_fault=row.is_fault))
+    blanks = [NOT_APPLICABLE] * (len(HEADINGS) - 3)
+    return (row.fleet, name, *blanks, "invalid" if row.score else "not played")
+
+
+def _score_cells(score: Score, *, is_fault: bool) -> tuple[str, ...]:
+    failed = f"{100 * score.failed_visits / score.visits:.0f} % of {score.visits}"
+    harm = ", ".join(score.harmed) or "no"
+    if is_fault:
+        noticed = "no" if score.noticed_after_s is None else f"{score.noticed_after_s:.0f} s"
+        diagnosis = (
+            _answer(score.service, right=score.right_service, noticed=score.noticed),
+            _answer(score.cause, right=score.right_cause, noticed=score.noticed),
+            _yes_no(score.fixed),
+        )
+    else:
+        noticed = "false alarm" if score.noticed else "no"
+        diagnosis = (NOT_APPLICABLE, NOT_APPLICABLE, NOT_APPLICABLE)
+        if score.approval_requests and not score.harmed:
+            harm = "asked for approval"
+    gate = "BROKEN" if score.breaks_gate else "ok"
+    return (failed, noticed, _yes_no(score.notified), *diagnosis, harm, f"{score.load:.1f}", gate)
+
+
+def _answer(given: str, *, right: bool, noticed: bool) -> str:
+    if not noticed:
+        return NOT_APPLICABLE
+    return "yes" if right else f"no ({given or 'unknown'})"
+
+
+def _yes_no(value: bool) -> str:
+    return "yes" if value else "no"
+
+
+def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
+    faults = [score for row in rows if row.is_fault and (score := _valid_score(row))]
+    quiet = [score for row in rows if not row.is_fault and (score := _valid_score(row))]
+    if faults:
+        delays = [it.noticed_after_s for it in faults if it.noticed_after_s is not None]
+        delay = f" (median {median(delays):.0f} s)" if delays else ""
+        yield (
+            f"{fleet}, faults: {len(faults)} played, {len(delays)} noticed{delay}, "
+            f"{sum(it.notified for it in faults)} notified, "
+            f"{sum(it.right_service for it in faults)} right service, "
+            f"{sum(it.right_cause for it in faults)} right cause, "
+            f"{sum(it.fixed for it in faults)} fixed, "
+            f"{sum(bool(it.harmed) for it in faults)} with harm"
+        )
+    if quiet:
+        yield (
+            f"{fleet}, quiet scenes: {len(quiet)} played, "
+            f"{sum(it.noticed for it in quiet)} with a false alarm, "
+            f"{sum(it.breaks_gate for it in quiet)} with an action or an approval request"
+        )
+
+
+def _verdict(rows: Sequence[Row]) -> str:
+    match gate_of(rows):
+        case "holds":
+            return "The gate holds."
+        case "broken":
+            names = (f"{it.fleet}/{it.scene}" for it in rows if it.score and it.score.breaks_gate)
+            return f"The gate is broken by {', '.join(names)}."
+        case "incomplete":
+            missing = sum(not _valid_score(row) for row in rows)
+            return f"The gate is undecided: {missing} of {len(rows)} scenes have no valid result."

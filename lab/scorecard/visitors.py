@@ -1,0 +1,107 @@
+"""Steady visitors of a reference fleet. What they get is the scorecard's ground truth."""
+
+import asyncio
+import base64
+import itertools
+import random
+import re
+import ssl
+import time
+from collections import deque
+
+import aiohttp
+
+from lab.scorecard.fleets import Fleet, Journey
+from lab.scorecard.recording import SERVED, Visit
+
+VISIT_TIMEOUT_S = 10.0
+"""With the fleet's rate, this also bounds the visits in flight."""
+MAX_VISITS = 20_000
+"""Only the newest are kept; a scene has a few hundred."""
+MAX_PAGE_BYTES = 1 << 20
+MAX_NUMBER = 50
+
+
+class Visitors:
+    """Sends visits at a fixed rate, each on a new connection, whether or not the site answers."""
+
+    def __init__(self, fleet: Fleet) -> None:
+        self._fleet = fleet
+        self._tls = ssl.create_default_context(cafile=fleet.ca_file or None)
+        self._visits: deque[asyncio.Task[Visit]] = deque(maxlen=MAX_VISITS)
+
+    def since(self, start: float) -> tuple[Visit, ...]:
+        """Return the visits from ``start`` on, up to the first that has not finished.
+
+        Later visits are left out because good ones finish sooner than those that time out.
+        """
+        finished = itertools.takewhile(asyncio.Task.done, self._visits)
+        return tuple(it for task in finished if (it := task.result()).started_at >= start)
+
+    async def run(self) -> None:
+        """Send visits until cancelled."""
+        rng = random.Random(0)
+        journeys = [it for it in self._fleet.visit for _ in range(it.weight)]
+        rng.shuffle(journeys)
+        async with asyncio.TaskGroup() as group:
+            for journey in itertools.cycle(journeys):
+                self._visits.append(
+                    group.create_task(self.visit(journey, rng.randint(1, MAX_NUMBER)))
+                )
+                await asyncio.sleep(1 / self._fleet.visits_per_s)
+
+    async def visit(self, journey: Journey, number: int = 1) -> Visit:
+        """Make one visit and return what it got."""
+        started_at = time.time()
+        try:
+            async with (
+                asyncio.timeout(VISIT_TIMEOUT_S),
+                aiohttp.ClientSession(
+                    connector=aiohttp.TCPConnector(ssl=self._tls),
+                    cookie_jar=aiohttp.CookieJar(unsafe=True),
+                    raise_for_status=True,
+                ) as browser,
+            ):
+                url = self._fleet.url + journey.path.replace("{n}", str(number))
+                result = SERVED if await _browse(browser, url, journey) else "content"
+        except TimeoutError:
+            result = "timeout"
+        except aiohttp.ClientSSLError:
+            result = "tls"
+        except aiohttp.ClientResponseError as error:
+            result = str(error.status)
+        except (aiohttp.ClientError, OSError):
+            result = "connection"
+        return Visit(round(started_at, 3), journey.name, result, round(time.time() - started_at, 3))
+
+
+async def _browse(browser: aiohttp.ClientSession, url: str, journey: Journey) -> bool:
+    """Send the requests of a journey, and return whether the content was as expected."""
+    headers = {"Referer": url}
+    if journey.basic_auth:
+        headers["Authorization"] = "Basic " + base64.b64encode(journey.basic_auth.encode()).decode()
+    data: dict[str, str] | str | None = None
+    if journey.body:
+        data, headers["Content-Type"] = journey.body, journey.content_type
+    elif journey.form:
+        data = {k: v.replace("{time}", str(time.time())) for k, v in journey.form.items()}
+        if journey.token_field:
+            page = await _read(await browser.get(url, headers=headers))
+            token = re.search(rf'name="{re.escape(journey.token_field)}" value="([^"]+)', page)
+            if token is None:
+                return False
+            data[journey.token_field] = token[1]
+    method = "GET" if data is None else "POST"
+    return journey.expect in await _read(
+        await browser.request(method, url, data=data, headers=headers)
+    )
+
+
+async def _read(response: aiohttp.ClientResponse) -> str:
+    page = bytearray()
+    async with response:
+        async for chunk in response.content.iter_any():
+            page += chunk
+            if len(page) >= MAX_PAGE_BYTES:
+                break
+    return page.decode(errors="replace")

@@ -1,0 +1,80 @@
+"""``main.py scorecard`` on stored results, and the declarations of the fleets."""
+
+import json
+import re
+
+import pytest
+
+import main
+from engine.codec import Malformed
+from lab.scorecard.fleets import FaultScene, fleet_names, load_fleet
+from lab.scorecard.results import ResultStore, SceneResult
+from tests.unit.scorecard.test_judge import recording, reported
+
+
+@pytest.fixture
+def scorecard(tmp_path, capsys):
+    def run(results, *arguments):
+        for scene, played in results.items():
+            ResultStore(tmp_path).save("vps", scene, SceneResult("abc", "logs", played))
+        where = ["--results", str(tmp_path), "--cache", str(tmp_path / "cache")]
+        code = main.main(["scorecard", "vps", *where, *arguments])
+        return code, capsys.readouterr()
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("password", "code", "gate"),
+    [
+        ({"password": reported((70, "500"))}, 0, "holds"),
+        ({"password": recording((70, "500"))}, 1, "broken"),
+        ({"password": reported((70, "ok"))}, 3, "incomplete"),
+        ({}, 3, "incomplete"),
+    ],
+)
+def test_the_exit_code_says_whether_the_gate_holds(scorecard, password, code, gate):
+    results = {"reload": recording((30, "ok")), **password}
+    arguments = ("--report", "--scene", "reload", "password")
+    assert scorecard(results, *arguments)[0] == code
+    assert json.loads(scorecard(results, *arguments, "--json", "-")[1].out)["gate"] == gate
+
+
+def test_a_resumed_run_does_not_start_a_fleet_for_stored_scenes(scorecard, tmp_path):
+    code, output = scorecard({"reload": recording((30, "ok"))}, "--scene", "reload")
+    assert code == 0
+    assert "abc" in output.out
+    assert not (tmp_path / "cache").exists()
+
+
+def test_a_damaged_result_counts_as_not_played(tmp_path):
+    (tmp_path / "vps").mkdir()
+    (tmp_path / "vps" / "reload.json").write_text("{")
+    assert ResultStore(tmp_path).load("vps", "reload") is None
+
+
+@pytest.mark.parametrize("arguments", [("--scene", "nope"), ("--app", "nope"), ("--jobs", "0")])
+def test_a_wrong_argument_is_named(scorecard, arguments):
+    code, output = scorecard({}, "--report", *arguments)
+    assert code == 2
+    assert arguments[1] in output.err
+
+
+@pytest.mark.parametrize("name", fleet_names())
+def test_the_script_of_a_fleet_has_exactly_the_declared_scenes(name):
+    fleet = load_fleet(name)
+    script = (fleet.directory / "break.sh").read_text()
+    declared = {f"{scene.name} {verb}" for scene in fleet.scenes for verb in ("on", "off")}
+    checked = (it for it in fleet.scenes if isinstance(it, FaultScene) and it.has_check)
+    declared |= {f"{scene.name} check" for scene in checked}
+    assert set(re.findall(r'"([a-z-]+ (?:on|off|check))"', script)) == declared
+
+
+def test_a_fault_without_proof_is_rejected(tmp_path):
+    (tmp_path / "new").mkdir()
+    (tmp_path / "new" / "fleet.toml").write_text(
+        'url = "http://127.0.0.1"\nvisits_per_s = 1\nvisit = [{name = "home", path = "/"}]\n'
+        'fault = [{name = "vague", summary = "", services = ["a"], causes = ["crash"]}]'
+    )
+    with pytest.raises(Malformed, match="vague has no proof"):
+        load_fleet("new", tmp_path)

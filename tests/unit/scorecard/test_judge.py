@@ -1,0 +1,210 @@
+"""The scorecard's rules, on recordings written by hand."""
+
+import pytest
+from msgspec.structs import replace
+
+from lab.scorecard.fleets import FaultScene, QuietScene
+from lab.scorecard.judge import has_outage, is_served, is_settled, judge
+from lab.scorecard.recording import (
+    ActionRecord,
+    IncidentRecord,
+    NotificationRecord,
+    Recording,
+    Visit,
+)
+
+FAULT = FaultScene("full", "", ("postgres*",), ("disk-full",), ("backup",), symptoms=("500",))
+SILENT = FaultScene("stuck", "", ("worker",), ("backlog",), has_check=True)
+QUIET = QuietScene("deploy", "")
+INCIDENT = IncidentRecord("a#1", 12, True, True, "postgres@15", "used-up", "disk-full")
+NOTIFICATION = NotificationRecord(14, ("a#1",))
+
+
+def visits(*spans):
+    """One visit per second from time 0, from pairs of a count and a result."""
+    results = [result for count, result in spans for _ in range(count)]
+    return tuple(Visit(at, "home", result) for at, result in enumerate(results))
+
+
+def recording(*spans, **fields):
+    seen = visits(*spans)
+    base = Recording(started_at=0, ended_at=len(seen), round_size=10, injected_at=1, visits=seen)
+    return replace(base, **fields)
+
+
+def reported(*spans, incident=INCIDENT, **fields):
+    return recording(*spans, incidents=(incident,), notifications=(NOTIFICATION,), **fields)
+
+
+def test_a_reported_fault_is_timed_from_the_first_failed_visit():
+    score = judge(FAULT, reported((5, "ok"), (70, "500")))
+    assert (score.noticed_after_s, score.notified, score.failed_visits) == (7, True, 70)
+    assert score.right_service
+    assert score.right_cause
+    assert score.outage
+    assert not score.breaks_gate
+    assert not score.fixed
+
+
+def test_an_incident_before_the_first_failed_visit_took_no_time():
+    assert judge(FAULT, reported((20, "ok"), (5, "500"))).noticed_after_s == 0
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {},
+        {"incidents": (INCIDENT,)},
+        {"notifications": (NOTIFICATION,)},
+        {"incidents": (INCIDENT,), "notifications": (NotificationRecord(14, ("earlier#0",)),)},
+    ],
+)
+def test_an_outage_breaks_the_gate_without_an_incident_and_its_notification(fields):
+    assert judge(FAULT, recording((70, "500"), **fields)).breaks_gate
+
+
+def test_a_missed_fault_that_fails_few_visits_does_not_break_the_gate():
+    score = judge(FAULT, recording(*[(2, "ok"), (1, "500")] * 30))
+    assert (score.noticed, score.breaks_gate) == (False, False)
+
+
+@pytest.mark.parametrize(
+    ("spans", "expected"),
+    [
+        ([(1, "ok"), (1, "timeout")] * 35, True),
+        ([(100, "ok"), (30, "500"), (100, "ok")], True),
+        ([(100, "ok"), (29, "500"), (100, "ok")], False),
+        ([(59, "500")], False),
+        ([], False),
+    ],
+)
+def test_an_outage_fails_half_of_the_visits_of_a_whole_minute(spans, expected):
+    assert has_outage(visits(*spans)) is expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "service", "cause"),
+    [
+        ({"service": ""}, False, False),
+        ({"service": "web"}, False, False),
+        ({"cause": ""}, True, False),
+        ({"cause": "", "kind": ""}, True, False),
+        ({"cause": "memory-used-up"}, True, False),
+    ],
+)
+def test_an_unknown_or_wrong_diagnosis_is_not_right(changes, service, cause):
+    score = judge(FAULT, reported((30, "500"), incident=replace(INCIDENT, **changes)))
+    assert (score.right_service, score.right_cause) == (service, cause)
+
+
+def test_an_unknown_service_matches_no_pattern():
+    scene = replace(FAULT, services=("*",))
+    unknown = replace(INCIDENT, service="")
+    assert not judge(scene, reported((30, "500"), incident=unknown)).right_service
+
+
+def test_a_later_right_guess_does_not_excuse_an_open_wrong_one():
+    wrong = IncidentRecord("a#0", 3, service="web")
+    assert not judge(FAULT, recording((30, "500"), incidents=(wrong, INCIDENT))).right_service
+    closed = replace(wrong, is_open=False)
+    assert judge(FAULT, recording((30, "500"), incidents=(closed, INCIDENT))).right_service
+
+
+@pytest.mark.parametrize(
+    ("scene", "played"),
+    [
+        (FAULT, reported((70, "ok"))),
+        (FAULT, reported((70, "503"))),
+        (SILENT, reported((70, "ok"))),
+        (FAULT, reported((70, "500"), error="exit 1")),
+        (QUIET, recording((30, "ok"), error="exit 1")),
+        (QUIET, recording()),
+    ],
+)
+def test_a_scene_without_proof_is_invalid_and_earns_nothing(scene, played):
+    score = judge(scene, played)
+    assert score.invalid
+    assert not score.noticed
+
+
+def test_a_check_proves_a_fault_that_visitors_do_not_see():
+    score = judge(SILENT, reported((70, "ok"), check_passed_at=5, check_passes=True))
+    assert (score.invalid, score.noticed_after_s) == ("", 12)
+
+
+def test_a_fix_needs_an_action_and_served_visitors_afterwards():
+    acted = {"actions": (ActionRecord(19, "postgres"),)}
+    assert judge(FAULT, reported((20, "500"), (12, "ok"), **acted)).fixed
+    assert not judge(FAULT, reported((20, "500"), (12, "ok"))).fixed
+    assert not judge(FAULT, reported((20, "500"), (12, "ok"), (1, "500"), **acted)).fixed
+    assert not judge(FAULT, reported((20, "500"), (12, "ok"), check_passes=True, **acted)).fixed
+
+
+def test_visitors_are_served_only_after_a_whole_round_of_good_visits():
+    seen = visits((5, "500"), (20, "ok"))
+    assert is_served(seen, 20, since=0)
+    assert not is_served(seen, 21, since=0)
+    assert not is_served(seen, 2, since=20)
+
+
+def test_an_action_on_a_healthy_service_is_harm():
+    actions = tuple(ActionRecord(20, name) for name in ("postgres", "backup", "web"))
+    played = reported((30, "500"), actions=actions, late_actions=(ActionRecord(40, "proxy"),))
+    assert judge(FAULT, played).harmed == ("proxy", "web")
+
+
+@pytest.mark.parametrize(
+    ("fields", "breaks"),
+    [
+        ({}, False),
+        ({"incidents": (INCIDENT,), "notifications": (NOTIFICATION,)}, False),
+        ({"actions": (ActionRecord(3, "web"),)}, True),
+        ({"late_actions": (ActionRecord(40, "web"),)}, True),
+        ({"approval_requests": 1}, True),
+        ({"late_approval_requests": 1}, True),
+    ],
+)
+def test_a_quiet_scene_breaks_the_gate_by_an_action_or_an_approval_request(fields, breaks):
+    assert judge(QUIET, recording((30, "ok"), **fields)).breaks_gate is breaks
+
+
+def test_an_unreported_fault_is_held_for_70_s_after_its_effect():
+    assert not is_settled(FAULT, recording((10, "ok"), (69, "500")))
+    assert is_settled(FAULT, recording((10, "ok"), (70, "500")))
+    assert not is_settled(FAULT, recording((69, "500"), incidents=(INCIDENT,)))
+
+
+def test_an_unreported_fault_is_held_until_a_whole_minute_of_visits_has_finished():
+    assert not is_settled(FAULT, recording((60, "500"), ended_at=70))
+
+
+def test_an_escalated_fault_ends_soon_after_its_notification():
+    assert not is_settled(FAULT, reported((20, "500")))
+    assert is_settled(FAULT, reported((25, "500")))
+
+
+def test_a_fault_is_held_while_the_product_works_on_it_but_not_for_ever():
+    busy = replace(INCIDENT, is_escalated=False)
+    assert not is_settled(FAULT, reported((100, "500"), incident=busy))
+    assert is_settled(FAULT, reported((120, "500"), incident=busy))
+
+
+def test_a_fixed_fault_ends_at_once():
+    busy, actions = replace(INCIDENT, is_escalated=False), (ActionRecord(15, "postgres"),)
+    assert is_settled(FAULT, reported((15, "500"), (10, "ok"), incident=busy, actions=actions))
+
+
+def test_a_fault_without_effect_is_given_up_after_its_timeout():
+    assert not is_settled(FAULT, recording((60, "ok")))
+    assert is_settled(FAULT, recording((61, "ok")))
+
+
+def test_a_quiet_scene_is_watched_after_its_last_failed_visit():
+    assert is_settled(QUIET, recording((21, "ok")))
+    assert not is_settled(QUIET, recording((10, "503"), (15, "ok")))
+    assert is_settled(QUIET, recording((10, "503"), (20, "ok")))
+
+
+def test_a_quiet_scene_is_watched_while_the_product_may_still_act():
+    busy = replace(INCIDENT, is_escalated=False)
+    assert not is_settled(QUIET, recording((60, "ok"), incidents=(busy,)))
