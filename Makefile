@@ -44,7 +44,7 @@ CHECKS := check-format check-lint check-mypy check-basedpyright check-imports ch
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: run connect window screenshots test test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: run connect scorecard window screenshots test test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base
@@ -151,6 +151,11 @@ bench-night: $(EVERYTHING)
 	@echo "== a night of faults"
 	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_day.py \
 		tests/fleet/test_replacing.py
+
+# Faults and quiet scenes on real software (docs/scorecard.md). Needs root on Debian 12.
+# Example: make scorecard FLEETS="vps compose" SCENES="disk-full" SCORECARD_FLAGS=--restart
+scorecard: $(VENV)/.base
+	@exec $(BIN)/python main.py scorecard $(FLEETS) $(if $(SCENES),--scene $(SCENES)) $(SCORECARD_FLAGS)
 
 # The pictures of the 3D window in the documentation; needs no screen.
 screenshots: $(VENV)/.window

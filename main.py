@@ -128,6 +128,17 @@ COMMANDS = (
         ),
     ),
     Command(
+        "scorecard",
+        "play faults and quiet scenes on real software, and score how each was handled",
+        "lab.cli.scorecard",
+        (
+            "scorecard",
+            "scorecard --list",
+            "scorecard vps compose --json scorecard.json",
+            "scorecard vps --scene certificate --restart",
+        ),
+    ),
+    Command(
         "console",
         "a screen of a run: live, in this terminal",
         "controlroom.cli.console",
