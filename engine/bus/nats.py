@@ -1,18 +1,18 @@
 """The bus over NATS: reconnects for ever, holds little back, counts what is lost."""
 
 import asyncio
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlparse
 
 import msgspec
 import structlog
 from nats import errors
-from nats.aio.client import Client, Srv
 from nats.aio.msg import Msg
 
 from engine.bus.bundle import Bundles, unbundled
+from engine.bus.nats_client import NatsClient
 from engine.bus.nkey import BusKey, publish_bus_key
 from engine.codec import Malformed
 from engine.paths import RunPaths
@@ -36,6 +36,8 @@ TELL_AGAIN_S = 10.0
 """Between two words about the same error."""
 MOST_TOLD = 16
 """Errors of which it is remembered when they were told."""
+_TLS_CONTEXT = re.compile(r" ssl:<[^>]*>")
+"""aiohttp puts the ``repr`` of the TLS context into its connection errors."""
 
 log = structlog.get_logger()
 
@@ -72,7 +74,7 @@ def read_credential(path: Path) -> BusCredential:
 class NatsBus:
     """One user's connection; see ``connect``."""
 
-    def __init__(self, client: Client, user: str) -> None:
+    def __init__(self, client: NatsClient, user: str) -> None:
         """Wrap a client that ``connect`` will open."""
         self._client = client
         self._user = user
@@ -96,11 +98,11 @@ class NatsBus:
         found = read_credential(credential)
         if found.certificate:
             key = BusKey(credential.with_suffix(".key"))
-            bus = cls(Client(), found.user)
+            bus = cls(NatsClient(), found.user)
             bus._credential = credential
             await bus._enter(found.url.split(","), key, found.certificate)
             return bus
-        bus = cls(Client(), found.user)
+        bus = cls(NatsClient(), found.user)
         await bus._open([found.url], {"user": found.user, "password": found.password})
         return bus
 
@@ -112,13 +114,12 @@ class NatsBus:
 
         Waits until there is one that knows the key. With a ``certificate``, as PEM, by TLS.
         """
-        bus = cls(Client(), user)
+        bus = cls(NatsClient(), user)
         await bus._enter(servers, key, certificate)
         return bus
 
     async def _enter(self, servers: Sequence[str], key: BusKey, certificate: str) -> None:
-        # The library sets it from a seed, for which it wants a package that wraps what we have.
-        self._client._public_nkey = key.public  # noqa: SLF001
+        self._client.use_public_key(key.public)
         proof: dict[str, Any] = {"signature_cb": key.answer}
         if certificate:
             self._trust = proof["tls"] = trusting(certificate)
@@ -127,7 +128,7 @@ class NatsBus:
 
     def _look_for_servers(self) -> None:
         """Try those too that were written down since: one may have come, or have another address."""
-        if self._credential is None or self._trust is None:
+        if self._credential is None or self._trust is None or self._client.is_closed:
             return
         try:
             found = read_credential(self._credential)
@@ -137,9 +138,8 @@ class NatsBus:
             return
         self._found = found
         self._trust.load_verify_locations(cadata=found.certificate)
-        pool = self._client._server_pool  # noqa: SLF001
-        known = {it.uri for it in pool}
-        pool += [Srv(it) for it in map(urlparse, found.url.split(",")) if it not in known]
+        known = [it.uri.geturl() for it in self._client.server_pool]
+        self._client.set_server_pool([*dict.fromkeys([*known, *found.url.split(",")])])
 
     # Any: what the library takes as keywords.
     async def _open(self, servers: Sequence[str], proof: dict[str, Any]) -> None:
@@ -164,11 +164,7 @@ class NatsBus:
             while not connecting.done():
                 connecting.cancel()
                 await asyncio.wait({connecting}, timeout=RECONNECT_WAIT_S)
-            await self._client.close()
-            # It calls itself closed as soon as it begins to give up a server, and closes nothing then.
-            transport = self._client._transport  # noqa: SLF001
-            if transport is not None:
-                transport.close()  # type: ignore[no-untyped-call]  # without types
+            await self._client.abandon()
             raise
 
     async def publish(self, subject: str, payload: bytes) -> None:
@@ -253,7 +249,10 @@ class NatsBus:
             return
         self._look_for_servers()
         # A server that refuses a password says so at each attempt, ten times a second.
-        why, now_s = str(error), asyncio.get_running_loop().time()
+        why, now_s = (
+            _TLS_CONTEXT.sub("", str(error)) or type(error).__name__,
+            asyncio.get_running_loop().time(),
+        )
         if now_s < self._told_s.get(why, -TELL_AGAIN_S) + TELL_AGAIN_S:
             return
         if len(self._told_s) >= MOST_TOLD:

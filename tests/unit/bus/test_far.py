@@ -7,6 +7,7 @@ from socket import create_server
 
 import msgspec
 import pytest
+from structlog.testing import capture_logs
 
 from engine.bus.far import Far, Member, Server, write_far
 from engine.bus.nats import BusCredential, NatsBus
@@ -72,3 +73,36 @@ async def test_who_has_lost_the_only_server_goes_to_one_that_came_since(tmp_path
         write_down(first, second)
 
         await until(lambda: bus.connected, 10)
+
+
+async def node_connection(tmp_path: Path, stack: AsyncExitStack) -> NatsBus:
+    """Return a node's connection whose only server has just stopped."""
+    credential = tmp_path / "db1.json"
+    machine = Machine(tmp_path / "engine", BusKey(credential.with_suffix(".key")))
+    far = Far((machine.server,))
+    known = BusCredential(far.urls[0], "db1", "", far.certificates)
+    replace_file(credential, msgspec.json.encode(known), mode=PRIVATE)
+    process = await machine.serve(stack)
+    bus = await NatsBus.connect(credential)
+    stack.push_async_callback(bus.close)
+    await bus.subscribe("news.*", lambda *_: None)
+    process.kill()
+    await process.wait()
+    await until(lambda: not bus.connected)
+    return bus
+
+
+@pytest.mark.filterwarnings("ignore:parameter 'timeout':DeprecationWarning")
+@pytest.mark.timeout(60)
+async def test_closing_with_unsent_messages_while_the_server_restarts(tmp_path: Path) -> None:
+    before = asyncio.all_tasks()
+    async with AsyncExitStack() as stack:
+        with capture_logs() as logged:
+            bus = await node_connection(tmp_path, stack)
+            await until(lambda: any("connect" in it.get("why", "") for it in logged))
+        await bus.publish("seen.db1", b"unsent")
+
+        await bus.close()
+
+    await until(lambda: asyncio.all_tasks() == before)
+    assert not any("object at 0x" in it.get("why", "") for it in logged)

@@ -1,0 +1,36 @@
+"""The nats-py client, with the workarounds that need its private members.
+
+No other module touches those members. ``pyproject.toml`` allows only the releases of nats-py with which
+``tests/unit/bus/`` has passed; run those tests before you widen the range.
+"""
+
+from nats.aio.client import Client
+
+__all__ = ["NatsClient"]
+
+
+class NatsClient(Client):
+    """A client that authenticates with our own key, and closes cleanly while the server restarts."""
+
+    def use_public_key(self, nkey: str) -> None:
+        """Send ``nkey`` with the signature. The library otherwise derives it with one more package."""
+        self._public_nkey = nkey
+
+    async def close(self) -> None:
+        """Close the connection, and drop the messages that no server can take any more."""
+        if not self.is_connected:
+            # The library would write them to a WebSocket that is not open.
+            self._pending, self._pending_data_size = [], 0
+        try:
+            await super().close()
+        except OSError:
+            # The last write failed, so the library has not stopped its subscriptions yet.
+            self._status = Client.DISCONNECTED
+            await super().close()
+
+    async def abandon(self) -> None:
+        """Release everything after a ``connect`` that was cancelled."""
+        await self.close()
+        # The library counts as closed as soon as it begins to give up a server, and closes nothing then.
+        if self._transport is not None:
+            self._transport.close()  # type: ignore[no-untyped-call]  # without types
