@@ -4,9 +4,13 @@ No other module touches those members. ``pyproject.toml`` allows only the releas
 ``tests/unit/bus/`` has passed; run those tests before you widen the range.
 """
 
+import asyncio
+
 from nats.aio.client import Client
 
 __all__ = ["NatsClient"]
+
+CANCEL_AGAIN_S = 0.05
 
 
 class NatsClient(Client):
@@ -21,12 +25,35 @@ class NatsClient(Client):
         if not self.is_connected:
             # The library would write them to a WebSocket that is not open.
             self._pending, self._pending_data_size = [], 0
+        task = asyncio.current_task()
+        assert task is not None
+        cancellations = task.cancelling()
+        try:
+            await self._close_despite_write_errors()
+        except asyncio.CancelledError:
+            # The library cancels its reconnect task, and with it a future that ``close`` then awaits too.
+            if task.cancelling() > cancellations:
+                raise
+        await self._stop_reconnecting()
+
+    async def _close_despite_write_errors(self) -> None:
         try:
             await super().close()
         except OSError:
             # The last write failed, so the library has not stopped its subscriptions yet.
             self._status = Client.DISCONNECTED
             await super().close()
+
+    async def _stop_reconnecting(self) -> None:
+        """Cancel the reconnect task until it ends.
+
+        The library cancels it once. Python 3.11's ``asyncio.wait_for`` drops a cancellation that arrives just
+        as a connection attempt finishes. The task then retries forever, and ``asyncio.run`` waits for it.
+        """
+        task = self._reconnection_task
+        while task is not None and not task.done() and task is not asyncio.current_task():
+            task.cancel()
+            await asyncio.wait({task}, timeout=CANCEL_AGAIN_S)
 
     async def abandon(self) -> None:
         """Release everything after a ``connect`` that was cancelled."""
