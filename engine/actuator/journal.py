@@ -14,6 +14,7 @@ from engine.actuator.orders_and_limits import Conditions, Order, steps_of
 from engine.cluster.certificate import certificate_digest
 from engine.codec import Malformed, decode, encode
 from engine.ports import ActionKey, Report
+from engine.sqlite_files import disk_error_message, is_disk_error
 from engine.vocabulary import Generation, OutcomeKind
 
 TEN_MINUTES_MS = 600_000
@@ -77,6 +78,8 @@ class Journal:
             self._db.execute("PRAGMA synchronous=FULL")
             self._db.executescript(_SCHEMA)
         except sqlite3.DatabaseError as error:
+            if is_disk_error(error):
+                raise Malformed(disk_error_message(path, error)) from None
             raise Malformed(f"{path}: no journal: {error}; restore it from a backup") from None
 
     def close(self) -> None:

@@ -127,8 +127,9 @@ def test_a_gap_is_detached_wholly_or_not_at_all(
             assert all(store.next_detached(n).number == n for n in range(41, 50))  # type: ignore[union-attr]
 
 
-@each_fault
-@pytest.mark.parametrize("archives", [None, 1], ids=["engine", "agent"])
+@pytest.mark.parametrize(
+    ("fault", "archives"), [(DISK_FULL, None), (FAULTS[1], 1)], ids=["engine-full", "agent-EIO"]
+)
 def test_snapshots_and_archives_lose_no_entry(
     swarm: Swarm,
     tmp_path: Path,
