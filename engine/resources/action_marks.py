@@ -14,6 +14,7 @@ from engine.codec import Malformed, decode, encode
 from engine.orchestrators.own_dials import Stood
 from engine.ports import ActionKey, Report
 from engine.resources.runs import KnownRun
+from engine.sqlite_files import disk_error_message, is_disk_error
 from engine.vocabulary import Adjust, Generation
 
 MAX_MARKS = 10_000
@@ -82,6 +83,8 @@ class Memory:
             self._db.execute("PRAGMA synchronous=FULL")
             self._db.executescript(_SCHEMA)
         except sqlite3.DatabaseError as error:
+            if is_disk_error(error):
+                raise Malformed(disk_error_message(path, error)) from None
             raise Malformed(f"{path}: not what we remember: {error}; move it away") from None
 
     def close(self) -> None:

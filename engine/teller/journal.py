@@ -11,6 +11,7 @@ import msgspec
 import structlog
 
 from engine.codec import Malformed
+from engine.sqlite_files import disk_error_message, is_disk_error
 from engine.teller.letters import Act, Told
 from engine.teller.situation import Stage
 
@@ -61,10 +62,14 @@ class Journal:
                 (way, slot): (told, intent) for way, slot, told, intent in self._read()
             }
         except (sqlite3.DatabaseError, msgspec.DecodeError) as error:
+            if is_disk_error(error):
+                raise Malformed(disk_error_message(path, error)) from None
             raise Malformed(
                 f"{path}: no journal: {error}; move it away: what is open is told again"
             ) from None
         self._state = b""
+        self._unwritten: dict[tuple[str, ...], tuple[str, tuple[object, ...]]] = {}
+        """By row, the newest statement that is not on the disk yet."""
 
     def _read(self) -> Iterator[tuple[str, str, Told | None, Intent | None]]:
         for way, slot, told, intent in self._db.execute(
@@ -105,6 +110,7 @@ class Journal:
     def _put(self, way: str, slot: str, told: Told | None, intent: Intent | None) -> None:
         encoded = (None if it is None else msgspec.json.encode(it) for it in (told, intent))
         self._write(
+            ("letter", way, slot),
             "INSERT INTO letters VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET"
             " told = excluded.told, intent = excluded.intent",
             (way, slot, *encoded),
@@ -120,7 +126,7 @@ class Journal:
             if intent is None and not (told is not None and told.stands)
         ]
         for key in over[: len(self._letters) - MAX_SLOTS]:
-            self._write("DELETE FROM letters WHERE way = ? AND slot = ?", key)
+            self._write(("letter", *key), "DELETE FROM letters WHERE way = ? AND slot = ?", key)
             del self._letters[key]
 
     def standing(self) -> set[str]:
@@ -175,9 +181,10 @@ class Journal:
         return b"" if found is None else bytes(found[0])
 
     def keep(self, state: bytes) -> None:
-        """Keep ``state``; nothing is written when it is as before."""
+        """Keep ``state``; nothing is written when it is as before. Also repeats failed writes."""
+        self._flush()
         if state != self._state:
-            self._write("INSERT OR REPLACE INTO state VALUES (1, ?)", (state,))
+            self._write(("state",), "INSERT OR REPLACE INTO state VALUES (1, ?)", (state,))
             self._state = state
 
     # --- pages ----------------------------------------------------------------------------------
@@ -190,16 +197,30 @@ class Journal:
     def keep_sheet(self, name: str, sheet: bytes) -> None:
         """Keep it, and forget those that began longest ago."""
         self._write(
+            ("sheet", name),
             "INSERT INTO sheets VALUES (?, ?) ON CONFLICT DO UPDATE SET sheet = excluded.sheet",
             (name, sheet),
         )
         self._write(
-            "DELETE FROM sheets WHERE rowid <= (SELECT max(rowid) FROM sheets) - ?", (MOST_SHEETS,)
+            ("sheets",),
+            "DELETE FROM sheets WHERE rowid <= (SELECT max(rowid) FROM sheets) - ?",
+            (MOST_SHEETS,),
         )
 
-    def _write(self, statement: str, values: tuple[object, ...]) -> None:
-        try:
-            self._db.execute(statement, values)
-        except sqlite3.OperationalError as error:
-            # A full disk is what people may just have to be told of: once too often is better than never.
-            log.warning("journal_not_written", why=str(error))
+    def _write(self, row: tuple[str, ...], statement: str, values: tuple[object, ...]) -> None:
+        self._unwritten[row] = (statement, values)
+        # A full disk is what people may just have to be told of: once too often is better than never.
+        if why := self._flush():
+            log.warning("journal_not_written", why=why)
+            if len(self._unwritten) > MAX_SLOTS + MOST_SHEETS:
+                del self._unwritten[next(iter(self._unwritten))]
+
+    def _flush(self) -> str:
+        """Run the unwritten statements, oldest first. Return the error that stopped it, if any."""
+        for row, (statement, values) in list(self._unwritten.items()):
+            try:
+                self._db.execute(statement, values)
+            except sqlite3.OperationalError as error:
+                return str(error)
+            del self._unwritten[row]
+        return ""
