@@ -1,6 +1,6 @@
 """An ordinary fleet for a day: ``main.py connect`` found it, ``main.py day`` says how the swarm answers.
 
-``make test`` has one quiet scene and one fault of each way in which trouble is noticed, all on one fleet;
+``make test-full`` has one quiet scene and one fault of each way in which trouble is noticed, all on one fleet;
 ``make bench-night`` has the whole day.
 """
 

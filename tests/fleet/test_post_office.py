@@ -1,7 +1,7 @@
 """Faults of many kinds on a fleet that the product was not made with, from ``main.py connect --yes`` alone.
 
 ``make bench-night`` has all of them, one after another on one fleet; what has passed there is not repeated when
-a run that was cut off is given again. Some of them are in ``make test``: ``test_day.py``.
+a run that was cut off is given again. Some of them are in ``make test-full``: ``test_day.py``.
 """
 
 import shutil
