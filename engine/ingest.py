@@ -15,7 +15,7 @@ from engine.telemetry.alert_order import AlertOrder
 from engine.telemetry.calls.meter import CallMeter
 from engine.telemetry.handed_on import HandedOn
 from engine.telemetry.limited import Levels, Limited
-from engine.telemetry.logs import TemplateCounter
+from engine.telemetry.logs import LineSink, TemplateCounter
 from engine.telemetry.provenance import RelayedCalls
 from engine.telemetry.records import Alert, LogRecord, Point, Record, Span
 from engine.telemetry.replicas import ReplicaSums
@@ -43,6 +43,8 @@ class Sinks(msgspec.Struct, frozen=True):
     """Gets the metrics and spans as they came, and the Unix milliseconds."""
     remember: Callable[[Point | Span], None] | None = None
     """Gets those of the fleet's services, for diagnosis."""
+    on_line: LineSink | None = None
+    """Gets the text of each log line. Only the engine sets this."""
 
 
 def _by(now_s: float, record: Record) -> Record:
@@ -78,6 +80,7 @@ class Ingest:
         them are counted.
         """
         self._see, self._keep, self._remember = ears.see, ears.keep, ears.remember
+        self._on_line = ears.on_line
         self._services = [it.name for it in manifest.service] if manifest is not None else []
         known = [(it.name, it.aliases) for it in manifest.service] if manifest is not None else []
         self.names = ServiceNames(self._services, known)
@@ -201,10 +204,10 @@ class Ingest:
             elif isinstance(record, LogRecord):
                 counter = self._templates.get((record.service, relayed))
                 if counter is None and len(self._templates) < 2 * MAX_SERVICES:
-                    counter = TemplateCounter(self.names)
+                    counter = TemplateCounter(self.names, record.service, self._on_line)
                     self._templates[record.service, relayed] = counter
                 if counter is not None:
-                    counter.add(record.severity, record.body)
+                    counter.add(record.severity, record.body, record.stack)
         found += [LevelSeen(*key, share, relayed) for key, share in levels.items()]
         for (service, is_copy), counter in self._templates.items():
             if is_copy is relayed:

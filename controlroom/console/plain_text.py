@@ -133,6 +133,10 @@ def _about_incident(old: ScreenState, new: ScreenState) -> list[tuple[int, str, 
     same = old.incident is not None and old.incident.key == now.key
     before = old.incident if same else None
     facts = []
+    if now.log_line and not now.closed_ms and (before is None or before.log_line != now.log_line):
+        at_ms = now.log_ms or new.at_ms
+        facts.append((at_ms, "log", now.log_line))
+        facts += [(at_ms, "trace", frame) for frame in now.log_trace or ()]
     if now.needs_approval and not (before is not None and before.needs_approval):
         facts.append((new.at_ms, "approval", f"needed from an operator: {now.plan}"))
     if now.closed_ms and not (before is not None and before.closed_ms):

@@ -114,6 +114,7 @@ def _answer(
     from engine.answering.others import with_others
     from engine.answering.plain_answer import answer
     from engine.answering.rewriting import first_line, with_story
+    from engine.postmortem.log_examples import with_log_examples
     from engine.postmortem.past import zone_at
     from engine.postmortem.template import Format, write
     from engine.scribe.order import Task
@@ -127,7 +128,9 @@ def _answer(
         written = _written(order, scribe_of(folder), more)
         template = None if written is None else with_story(written)
         zone = zone_at(known.told.began_ms)
-        print(write(known.told, Format.MARKDOWN, zone, template), end="")
+        # The model has written its part, so the real log lines can be added.
+        told = with_log_examples(known.told, library.ledger)
+        print(write(told, Format.MARKDOWN, zone, template), end="")
         return
     if args.change is not None:
         ours, task = about_change(given, known.told), Task.CHANGE

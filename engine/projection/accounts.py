@@ -6,7 +6,6 @@ heard itself.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from functools import partial
 
 from engine.account.felt import LEAST_PERMILLE, Feelings
 from engine.account.making import (
@@ -97,7 +96,14 @@ def told(
         alerts=_alerts(incident, council, window),
         commits=feelings.commits if feelings is not None else (),
     )
-    account = account_of(incident, council, seen, partial(read_line, window))
+    # The cause must not change when its log line leaves the window.
+    earlier = {it.line: it.told for it in before.suspects if it.line} if before is not None else {}
+
+    def reads(evidence: Evidence) -> str | None:
+        found = read_line(window, evidence)
+        return earlier.get(evidence.template) if found is None else found
+
+    account = account_of(incident, council, seen, reads)
     if feelings is not None:
         feelings.told[incident.key] = account
     return account

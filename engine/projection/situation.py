@@ -33,13 +33,15 @@ from engine.projection.holding import UNDER_WAY, held_back
 from engine.projection.incident import why_no_plan
 from engine.resources.bindings import Binding
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.teller.situation import Alarm, Fact, Stage, Trouble
+from engine.teller.situation import LOG_LINE, OLD_LOG_LINE, Alarm, Fact, Stage, Trouble
 from engine.vocabulary import (
     Acknowledged,
     IncidentKey,
 )
 
 MOST_NAMED = 6
+CURRENT_LINE_MS = 30_000
+"""A line that has not been logged for this long is quoted as a past error."""
 CONSOLE = "main.py console"
 
 """Where a plan is there, and people decide."""
@@ -80,6 +82,7 @@ def troubles(
             resources,
             accounts[incident.key],
             why_no_plan(incident, window, now_ms),
+            now_ms,
         )
         for incident in waiting
     ]
@@ -106,6 +109,7 @@ def _trouble(
     resources: Mapping[str, Binding],
     account: Account,
     no_plan: str = "",
+    now_ms: int = 0,
 ) -> Trouble:
     stage = Stage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
     joined = joined_subjects(incident, council)
@@ -113,7 +117,8 @@ def _trouble(
     facts = [
         *_impact(incident, council, account),
         *((Fact("Also in trouble", ", ".join(joined)),) if joined else ()),
-        *_cause(account, window),
+        *_cause(account),
+        *_log_line(incident, account, window, now_ms),
         *_swarm(incident, stage, alarm, council, no_plan),
         *_you(incident, stage, alarm, council, resources),
     ]
@@ -184,7 +189,7 @@ def _impact(incident: Incident, council: Council, account: Account) -> Iterator[
 # --- why --------------------------------------------------------------------------------------------
 
 
-def _cause(account: Account, window: SlidingWindow | None) -> Iterator[Fact]:
+def _cause(account: Account) -> Iterator[Fact]:
     if account.alerts:
         yield Fact("Alert", ", ".join(it.name for it in account.alerts))
     if account.changes:
@@ -197,8 +202,24 @@ def _cause(account: Account, window: SlidingWindow | None) -> Iterator[Fact]:
     yield Fact("Suspected", ", ".join(suspicion(it, over=False) for it in named))
     if best.complaint:
         yield Fact("Its orchestrator says", best.complaint)
-    if best.line and window is not None:
-        yield Fact("Its log says", f"“{best.line}”")
+
+
+def _log_line(
+    incident: Incident, account: Account, window: SlidingWindow | None, now_ms: int
+) -> Iterator[Fact]:
+    """Quote the suspect's log line: as a past error once it has stopped or users are served again."""
+    line = account.suspects[0].line if account.suspects else ""
+    diagnosis = incident.told_diagnosis
+    if not line or window is None or diagnosis is None:
+        return
+    cited = (it for hypothesis in diagnosis.hypotheses for it in hypothesis.evidence)
+    is_logged = any(
+        it.template == line
+        for service in {it.signal.service for it in cited if it.template == line}
+        for it in window.logs(service, max(0, now_ms - CURRENT_LINE_MS), 1 << 62)
+    )
+    is_current = is_logged and not account.felt.well_since_ms
+    yield Fact(LOG_LINE if is_current else OLD_LOG_LINE, f"“{line}”")
 
 
 # --- what is done about it --------------------------------------------------------------------------

@@ -14,7 +14,7 @@ import aiohttp
 
 from engine.clock import Clock
 from engine.cluster.fleet_manifest import Endpoints, Manifest
-from engine.telemetry.logs import Tail, TemplateCounter
+from engine.telemetry.logs import LineSink, Tail, TemplateCounter
 from engine.telemetry.pages import links_in, service_in, status_in
 from engine.telemetry.prometheus import MAX_PAGE_BYTES, Page, TextReader
 from engine.telemetry.samples import (
@@ -65,6 +65,7 @@ class Collector:
         period_ms: int = 1000,
         on_seen: Callable[[Observation], None] | None = None,
         waited_ms: Callable[[], float] = waited_ms,
+        on_line: LineSink | None = None,
     ) -> None:
         """Fill ``window``, and show ``on_seen`` everything too; ``waited_ms`` only ever grows."""
         self.rounds = 0
@@ -86,7 +87,7 @@ class Collector:
         self._pages = {name: TextReader(SERVICE_METRICS) for name, _ in known}
         self._tails = {name: Tail(Path(at.log)) for name, at in known if at.log}
         fleet = ServiceNames.of(manifest.service)
-        self._templates = {name: TemplateCounter(fleet) for name in self._tails}
+        self._templates = {name: TemplateCounter(fleet, name, on_line) for name in self._tails}
 
     @property
     def log_lines_dropped(self) -> int:

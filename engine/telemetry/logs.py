@@ -3,13 +3,14 @@
 A line is one JSON object with ``level``, ``msg`` and perhaps ``exception`` (a type's name). The
 service is the one whose file it is, never what the line claims. Every part that is variable by its
 form is masked to a typed placeholder (``engine.telemetry.templates``), after secrets and personal
-data have gone, so that no raw text gets any further: but whom a line blames for a failure.
+data have gone, so that no raw text reaches a decision: but whom a line blames for a failure.
+The engine also keeps examples for people (``engine.telemetry.log_examples``).
 """
 
 import os
 import re
 import weakref
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from pathlib import Path
 
 import msgspec
@@ -43,6 +44,9 @@ UNEASY_LEVELS = frozenset({"warning", "error", "critical"})
 ELSEWHERE = frozenset({"dependency-fails", "name-not-resolved"})
 """Causes that lie with whom a line names: of the fleet's own services the swarm can mend those."""
 
+
+LineSink = Callable[[str, str, str, str, str], None]
+"""Receives service, level, template, text and stack trace of a line, to keep examples for people."""
 
 _ADDRESS = re.compile("<url>|<address>")
 
@@ -137,8 +141,18 @@ class LineAssembler:
 class TemplateCounter:
     """Counts lines by level and template, over all looks at one service's log."""
 
-    def __init__(self, fleet: Collection[str] | ServiceNames = ()) -> None:
-        """``fleet`` names its services: that one of them fails is no cause beyond repair."""
+    def __init__(
+        self,
+        fleet: Collection[str] | ServiceNames = (),
+        service: str = "",
+        on_line: LineSink | None = None,
+    ) -> None:
+        """``fleet`` names its services: that one of them fails is no cause beyond repair.
+
+        ``on_line`` receives each line, as a line of ``service``.
+        """
+        self._service = service
+        self._on_line = on_line
         self.unreadable = 0
         self.overflowed = 0
         self._fleet = fleet if isinstance(fleet, ServiceNames) else ServiceNames(fleet)
@@ -161,11 +175,13 @@ class TemplateCounter:
             return
         self.add(level, f"{raw.msg} [{raw.exception}]" if raw.exception else raw.msg)
 
-    def add(self, level: str, text: str) -> None:
+    def add(self, level: str, text: str, stack: str = "") -> None:
         """Count one line of a known level, or one template too many as such."""
         if not self._counts:
             self._causes.clear()
         template, cause = self._read(text, is_uneasy=level in UNEASY_LEVELS)
+        if self._on_line is not None:
+            self._on_line(self._service, level, template, text, stack)
         key = (level, template)
         if key not in self._counts and len(self._counts) >= MAX_TEMPLATES:
             self.overflowed += 1

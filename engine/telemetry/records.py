@@ -67,6 +67,8 @@ class LogRecord(msgspec.Struct, frozen=True, gc=False):
     """debug, info, warning, error or critical."""
     body: str
     trace_id: str = ""
+    stack: str = ""
+    """The stack trace that came in the same record, for people to read. No decision uses it."""
 
 
 class Span(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

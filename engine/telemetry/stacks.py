@@ -10,10 +10,12 @@ from functools import lru_cache
 
 from engine.telemetry.loudness import is_frame
 
-__all__ = ["Part", "Stack", "leads_on", "without_frames"]
+__all__ = ["Part", "Stack", "leads_on", "stack_within_limit", "without_frames"]
 
 MOST_BELOW = 32
 """Lines that a runtime prints with a frame, at most: some programs indent whatever they say."""
+MAX_STACK = 8_192
+"""Characters kept of a stack trace that comes in one record."""
 _HEAD = "Traceback (most recent call last):"
 _NAMED = re.compile(r"[A-Za-z_][\w.<>]{0,200}(?:: |:?$)")
 """A class, and perhaps its words."""
@@ -84,6 +86,16 @@ class Stack:
 def leads_on(template: str) -> bool:
     """Whether a line's template only leads to what the next ones say: it ends in a colon."""
     return _LEADS_ON.search(template) is not None
+
+
+def stack_within_limit(text: str) -> str:
+    """Return ``text`` if it has several lines, without its middle lines if it is too long."""
+    if "\n" not in text.strip():
+        return ""
+    if len(text) <= MAX_STACK:
+        return text
+    head, tail = text[: MAX_STACK // 2], text[-MAX_STACK // 2 :]
+    return "\n".join((head.rpartition("\n")[0], "…", tail.partition("\n")[2]))
 
 
 def without_frames(text: str) -> str:

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 import msgspec
 
 from engine.telemetry.levels import is_loud, severity_of, severity_of_number
-from engine.telemetry.stacks import without_frames
+from engine.telemetry.stacks import stack_within_limit, without_frames
 
 MESSAGES = (
     *("msg", "message", "body", "log", "event", "@message", "@m", "@mt", "short_message"),
@@ -45,6 +45,8 @@ THROWN = (
 """What loggers call each part: zap, logrus, bunyan, pino, structlog, loguru, tracing, Serilog, .NET, GELF,
 ECS, MongoDB, Monolog, PostgreSQL's ``jsonlog``, Windows' events, Docker's files. Letter case does not matter; a name with a point stands for a
 field of an object within."""
+STACKS = ("exception.stacktrace", "stacktrace", "error.stack", "traceback", "backtrace")
+"""Further names of a field with a stack trace."""
 ERRORS = (
     *("error.message", "exception.message", "err.message", "error", "err", "error_message"),
     *("fields.error", "fields.err", "record.exception.value", "attr.error", "attr.message"),
@@ -149,6 +151,12 @@ def thrown_in(found: Mapping[str, object]) -> str:
     if not words or words in thrown:
         return thrown
     return f"{thrown}: {words}" if thrown and "\n" not in thrown else words
+
+
+def stack_in(found: Mapping[str, object]) -> str:
+    """Return the stack trace in a line's fields; empty if no field has one."""
+    texts = (found.get(name) for name in (*THROWN, *STACKS))
+    return next(filter(None, (stack_within_limit(it) for it in texts if isinstance(it, str))), "")
 
 
 def fields_in(line: str) -> Mapping[str, object]:

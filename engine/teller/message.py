@@ -8,10 +8,11 @@ import msgspec
 from engine.account.words import span as exactly
 from engine.codec import digest_of, encode
 from engine.telemetry.shortening import in_the_middle
-from engine.teller.situation import Alarm, Fact, Stage
+from engine.teller.situation import TRACE, Alarm, Fact, Stage
 
 MOST_WORDS = 300
 """Characters of one piece of text that is not our own."""
+MAX_TRACE_LINE = 160
 
 
 class Message(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -106,6 +107,23 @@ def plain(text: str, most: int = MOST_WORDS) -> str:
     return in_the_middle(" ".join(seen.split()), most)
 
 
+def text_lines(fact: Fact, most: int = MOST_WORDS) -> list[str]:
+    """Return the printable lines of ``fact``, each of at most ``most`` characters.
+
+    Only a stack trace has more than one.
+    """
+    if fact.label != TRACE:
+        return [plain(fact.words, most)]
+    return [plain(it, min(most, MAX_TRACE_LINE)) for it in fact.words.splitlines()]
+
+
+def as_text(fact: Fact) -> str:
+    """Return ``fact`` for a plain-text message. A stack trace is indented below its label."""
+    if fact.label != TRACE:
+        return f"{fact.label}: {fact.words}"
+    return "\n    ".join([f"{fact.label}:", *text_lines(fact)])
+
+
 def clock(at_ms: int, zone: tzinfo | None) -> str:
     """The time of day with its zone: ``02:14 CET``."""
     return f"{datetime.fromtimestamp(at_ms / 1_000, zone).astimezone(zone):%H:%M %Z}"
@@ -122,10 +140,11 @@ def lines_of(message: Message, zone: tzinfo | None) -> list[Fact]:
     return [
         *page,
         *well_again(message, zone),
-        *message.facts,
+        *(it for it in message.facts if it.label != TRACE),
         *([Fact("The plan waits until", asked)] if asked else []),
         *began,
         *([Fact("Over", ended)] if ended else []),
+        *(it for it in message.facts if it.label == TRACE),
     ]
 
 

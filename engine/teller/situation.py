@@ -34,7 +34,7 @@ class Stage(StrEnum):
 
 
 class Alarm(msgspec.Struct, frozen=True):
-    """What people are told, as JSON: typed values, and of telemetry at most a log line's template."""
+    """What people are told, as JSON: typed values, and of telemetry at most one redacted log line."""
 
     id: str
     """Names this alarm for ever: whoever hears it twice can know."""
@@ -49,7 +49,7 @@ class Alarm(msgspec.Struct, frozen=True):
     remedy: str = ""
     """What people have to do, where the service's log says what is wrong."""
     line: str = ""
-    """That line, with placeholders for what varies in it."""
+    """That line's template, which the engine replaces with a redacted example for the notifier."""
 
     @property
     def in_words(self) -> str:
@@ -59,11 +59,20 @@ class Alarm(msgspec.Struct, frozen=True):
         return f"{self.service or self.incident}: {self.why}{remedy}{line}"
 
 
+LOG_LINE, OLD_LOG_LINE, TRACE = "Its log says", "Its log said earlier", "Stack trace"
+"""Labels of the facts that quote a log."""
+
+
 class Fact(msgspec.Struct, frozen=True, array_like=True):
     """One line of a message."""
 
     label: str
     words: str
+
+    @property
+    def is_log_text(self) -> bool:
+        """Whether ``words`` is quoted from a log: it may have several lines and any characters."""
+        return self.label in (LOG_LINE, OLD_LOG_LINE, TRACE)
 
 
 class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -240,7 +240,8 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
         with_people = clean(incident.status) in _WITH_PEOPLE
         said = "no repair waits: this is for people" if with_people else "no plan yet"
         waits = _waits(incident, width)
-        return [*causes, *waits, *_runbook(incident, width), Line("", (Span(said, Role.DIM),))]
+        status = Line("", (Span(said, Role.DIM),))
+        return [*causes, *waits, *_runbook(incident, width), status, *_log(incident, width, zone)]
     # Without an end there is no plan any more, only what is known of it.
     has_lapsed = not incident.certificate and 0 < incident.not_after_ms < state.at_ms
     asked = incident.needs_approval and not incident.closed_ms and not has_lapsed
@@ -263,6 +264,16 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
     else:
         until = f"{clock(incident.not_after_ms, zone)}, digest {clean(incident.plan_digest)[:8]}…"
         lines += _fact("valid to", until, width, Role.DIM)
+    return [*lines, *_log(incident, width, zone)]
+
+
+def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[Line]:
+    """Draw the log line with its time, so that it is not taken for a current error, and its trace."""
+    if not incident.log_line:
+        return []
+    lines = _fact("log", f"{clock(incident.log_ms or 0, zone)} {clean(incident.log_line)}", width)
+    for number, frame in enumerate(incident.log_trace or ()):
+        lines += _fact("" if number else "trace", clean(frame), width, Role.DIM)
     return lines
 
 

@@ -18,7 +18,7 @@ from engine.telemetry.known_causes import cause_in, is_told_in
 from engine.telemetry.levels import severity_of, stated_in, without_harmless
 from engine.telemetry.loudness import has_form_of_failure
 from engine.telemetry.records import MAX_BODY, LogRecord
-from engine.telemetry.stacks import Part, Stack, without_frames
+from engine.telemetry.stacks import Part, Stack, stack_within_limit, without_frames
 from engine.telemetry.structured import (
     MESSAGES,
     SYSLOG_SEVERITIES,
@@ -26,6 +26,7 @@ from engine.telemetry.structured import (
     first_text,
     level_in,
     pairs_in,
+    stack_in,
     thrown_in,
 )
 from engine.telemetry.templates import typed
@@ -50,6 +51,12 @@ _BEGUN = re.compile(
     r"(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable):(?:.{0,256}:)?$"
 )
 """What was thrown, where its words begin on the next line."""
+_TAGS = r"(?:\s*\[[^\[\]]{0,80}\]){0,4}\s*"
+_EMPTY_RUBY_LINE = re.compile(
+    rf"[WEFA], \[[^\]]{{1,60}}\]\s*(?:[A-Z]{{3,5}} )?(?:-- [\w.-]{{0,40}}:?)?{_TAGS}"
+)
+"""Ruby's Logger with no message. Rails starts an exception with a newline, so its text follows."""
+_ONLY_TAGS = re.compile(_TAGS)
 _ENDS_IN_VAIN = frozenset(
     (*(os.strerror(it).lower() for it in errno.errorcode), "not found", "command not found")
 )
@@ -79,6 +86,7 @@ class _Said(NamedTuple):
     """Whether it is indented, and so goes on with the line before it."""
     by: str = ""
     """Whose output it is, as a collector of several calls that."""
+    stack: str = ""
 
 
 class LogReader:
@@ -118,6 +126,8 @@ class LogReader:
         self._stack = Stack()
         self._begun = ""
         """What was thrown, while its words are awaited."""
+        self._announced: _Said | None = None
+        """An error line without a message, whose level belongs to the next line."""
 
     def read(self, line: bytes, now_s: float) -> LogRecord | None:
         """The record in ``line``; None where there is none. ``now_s`` dates what carries no time."""
@@ -131,6 +141,10 @@ class LogReader:
             self._below = 0
             self._stack.end()
             return None
+        if said.severity in _UNEASY and _EMPTY_RUBY_LINE.fullmatch(said.body):
+            self._announced, self.is_head = said, True
+            return None
+        said = self._with_announced_level(said)
         part = self._stack.part(said.body.strip(), is_inner=said.is_inner)
         if is_past_logger and not self._tells(said, part):
             self._below = 0
@@ -160,7 +174,17 @@ class LogReader:
             self._before, self._is_stated, self._below = severity, True, 0
         else:
             severity = self._unstated(said, part)
-        return LogRecord(said.at_s, service, severity, body, said.trace_id)
+        stack = (said.stack or stack_within_limit(said.body)) if severity in _UNEASY else ""
+        return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
+
+    def _with_announced_level(self, said: _Said) -> _Said:
+        """Give the level of an empty error line to the next line of the same process."""
+        head = self._announced
+        if head is None or head.by != said.by or _ONLY_TAGS.fullmatch(said.body):
+            return said
+        self._announced = None
+        is_own_entry = said.severity and said.severity not in _UNEASY
+        return said if is_own_entry else said._replace(severity=head.severity)
 
     def _tells(self, said: _Said, part: Part) -> bool:
         """Whether a line that is no object tells of trouble: a runtime prints its crash past the logger."""
@@ -247,7 +271,7 @@ def _object(text: str, now_s: float) -> _Said | None:
     body = f"{body} [{thrown}]" if thrown else body
     trace = found.get("trace_id", found.get("traceid"))
     trace_id = trace[:64] if isinstance(trace, str) else ""
-    return _Said(at_s, severity_of(level_in(found)), body, trace_id)
+    return _Said(at_s, severity_of(level_in(found)), body, trace_id, stack=stack_in(found))
 
 
 def _journald(line: str, now_s: float) -> _Said | None:

@@ -1,14 +1,25 @@
 """Apprise: some hundred further services, as far as it goes: it says only whether all took a text."""
 
 import asyncio
+import re
 from datetime import tzinfo
 from typing import Any
 
 from engine.codec import Malformed
 from engine.teller.letters import Act
-from engine.teller.message import lines_of
+from engine.teller.message import as_text, lines_of
 from engine.teller.secrets import Secrets
+from engine.teller.situation import Fact
 from engine.teller.way import Letter, NotTaken
+
+_MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
+"""The start of a mention, a link or a tag in the chats that Apprise posts to."""
+
+
+def _inert(fact: Fact) -> str:
+    """Return ``fact`` as text. In log text, a zero-width space breaks mentions and links."""
+    text = as_text(fact)
+    return _MARKUP.sub("\\g<0>\N{ZERO WIDTH SPACE}", text) if fact.is_log_text else text
 
 
 def load() -> Any:  # noqa: ANN401 -- a package that need not be there
@@ -46,12 +57,14 @@ class Apprise:
         message = letter.message
         kinds = package.NotifyType
         kind = kinds.SUCCESS if letter.act is Act.CLOSE else kinds.FAILURE
-        text = "\n".join(f"{it.label}: {it.words}" for it in lines_of(message, self._zone))
+        text = "\n".join(map(_inert, lines_of(message, self._zone)))
         taken = await asyncio.to_thread(
             teller.notify,
             body=text or message.headline(),
             title=message.headline(),
             notify_type=kind,
+            # Without a format, Apprise passes the text unescaped to services that read HTML.
+            body_format=package.NotifyFormat.TEXT,
         )
         if not taken:
             raise NotTaken("not every service took it", may_have_arrived=True)

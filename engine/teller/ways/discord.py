@@ -12,9 +12,10 @@ from engine import bounded_json
 from engine.codec import Malformed
 from engine.teller.http import ask
 from engine.teller.letters import Act
-from engine.teller.message import Message, lines_of, plain
+from engine.teller.message import Message, lines_of, text_lines
 from engine.teller.secrets import Secrets
 from engine.teller.settings import Tell
+from engine.teller.situation import Fact
 from engine.teller.way import Letter, NotTaken
 from engine.teller.ways.chat import MARKS, NOTE, buttons_of
 
@@ -34,7 +35,7 @@ REMEDIES = {
     50_013: "let the bot write in that channel, and read its history",
     0: "write a new token into the secret discord-bot-token",
 }
-_MARKUP = re.compile(r"([\\*_~`|<>\[\]@#])|:(?=//)")
+_MARKUP = re.compile(r"([\\*_~`|<>\[\]@#])|:(?=//)|(?i:(?<=discord)|(?<=discordapp))\.")
 
 
 def escape(text: str) -> str:
@@ -47,8 +48,7 @@ def shown(message: Message, zone: tzinfo | None) -> dict[str, object]:
     lines = [_first(message, bold=True)]
     lines += [
         # Of all that looks like a link only our own is one.
-        f"**{escape(it.label)}** "
-        + (it.words if it.words == message.url else escape(plain(it.words, MOST_WORDS)))
+        f"**{escape(it.label)}** " + (it.words if it.words == message.url else _escaped_lines(it))
         for it in lines_of(message, zone)
     ]
     while len("\n".join(lines)) > MAX_TEXT:
@@ -59,6 +59,11 @@ def shown(message: Message, zone: tzinfo | None) -> dict[str, object]:
     ]
     row = [{"type": 1, "components": buttons}] if buttons else []
     return {"content": "\n".join(lines), "components": row, "allowed_mentions": {"parse": []}}
+
+
+def _escaped_lines(fact: Fact) -> str:
+    lines = [escape(it) for it in text_lines(fact, MOST_WORDS)]
+    return "".join(f"\n> {it}" for it in lines) if len(lines) > 1 else "".join(lines)
 
 
 def _first(message: Message, *, bold: bool) -> str:

@@ -15,7 +15,7 @@ from email.utils import format_datetime, localtime
 
 from engine.codec import Malformed
 from engine.teller.letters import Act
-from engine.teller.message import lines_of, plain
+from engine.teller.message import as_text, lines_of, plain
 from engine.teller.secrets import Secrets
 from engine.teller.settings import Smtp
 from engine.teller.way import Letter, NotTaken
@@ -54,7 +54,7 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
         mail["In-Reply-To"] = mail["References"] = f"<{thread}@{domain}>"
     mail["Date"] = format_datetime(localtime())
     mail["Auto-Submitted"] = "auto-generated"
-    lines = [f"{fact.label}: {fact.words}" for fact in lines_of(message, zone)]
+    lines = [as_text(fact) for fact in lines_of(message, zone)]
     if letter.repeats:
         lines.append("(This mail may have come before: it was not certain that it was taken.)")
     mail.set_content("\n".join([message.headline(), "", *lines, ""]))

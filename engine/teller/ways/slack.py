@@ -10,7 +10,7 @@ from engine import bounded_json
 from engine.codec import Malformed
 from engine.teller.http import Answer, ask
 from engine.teller.letters import Act
-from engine.teller.message import Message, lines_of, plain
+from engine.teller.message import Message, lines_of, plain, text_lines
 from engine.teller.secrets import Secrets
 from engine.teller.settings import Tell
 from engine.teller.situation import Fact
@@ -38,6 +38,7 @@ REMEDIES = {
 }
 UNKNOWN = frozenset({"internal_error", "fatal_error", "service_unavailable", "request_timeout"})
 """After these it may have posted all the same."""
+MAX_LOG_LINE = 600
 CLOSED = frozenset({"edit_window_closed", "cant_update_message"})
 
 
@@ -71,6 +72,10 @@ def shown(message: Message, zone: tzinfo | None, *, buttons: bool) -> dict[str, 
 
 def _words(it: Fact, message: Message) -> str:
     """Of all that looks like a link only our own is one."""
+    if it.is_log_text:
+        # Slack has no escape for * and _, but ignores them in code. A backtick could end the code.
+        text = "\n".join(text_lines(it, MAX_LOG_LINE)).replace("`", "'")
+        return f"```{escape(text)}```"
     return f"<{message.url}>" if message.url and it.words == message.url else escape(it.words)
 
 

@@ -7,7 +7,7 @@ import msgspec
 
 from engine.codec import Malformed
 from engine.teller.http import ask
-from engine.teller.message import Message, lines_of, plain
+from engine.teller.message import Message, lines_of, plain, text_lines
 from engine.teller.secrets import Secrets
 from engine.teller.settings import check_url
 from engine.teller.way import Letter, NotTaken
@@ -23,11 +23,11 @@ def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> byte
     lines = [_line((message.headline(), True), size="Medium")]
     if again:
         lines.append(_line(("It may have come before.", False)))
-    lines += [
-        _line((f"{plain(it.label)}: ", True), (plain(it.words, MOST_WORDS), False))
-        for it in lines_of(message, zone)
-        if it.words != message.url
-    ]
+    for it in lines_of(message, zone):
+        if it.words != message.url:
+            first, *more = text_lines(it, MOST_WORDS) or [""]
+            lines.append(_line((f"{plain(it.label)}: ", True), (first, False)))
+            lines += [_line((text, False)) for text in more]
     body = _card(lines, message.url)
     while len(body) > MAX_BYTES:
         lines = [*lines[:-2], _line(("…", False))]

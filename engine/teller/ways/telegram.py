@@ -12,7 +12,7 @@ from engine import bounded_json
 from engine.codec import Malformed
 from engine.teller.http import WITHIN_S, ask
 from engine.teller.letters import Act
-from engine.teller.message import Message, lines_of, plain
+from engine.teller.message import Message, lines_of, plain, text_lines
 from engine.teller.secrets import Secrets
 from engine.teller.settings import Tell
 from engine.teller.situation import Fact
@@ -51,7 +51,10 @@ def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> dict
     """A message as Telegram takes it: what it would bring to life stands as code, and stays text."""
     lines = [[(f"{MARKS[message.stage]} ", ""), (message.headline(), "bold")]]
     lines += [
-        [(f"{plain(it.label)}: ", "bold"), (plain(it.words, MOST_WORDS), _style(it, message))]
+        [
+            (f"{plain(it.label)}: ", "bold"),
+            ("\n".join(text_lines(it, MOST_WORDS)), _style(it, message)),
+        ]
         for it in lines_of(message, zone)
     ]
     if again:
@@ -65,6 +68,8 @@ def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> dict
 
 def _style(it: Fact, message: Message) -> str:
     """Of all that looks like a link only our own is one."""
+    if it.is_log_text:
+        return "code"
     return LINK if message.url and it.words == message.url else ""
 
 

@@ -35,6 +35,7 @@ svg text{fill:var(--soft);font-size:11px}
 dl{margin:0}
 dt{margin-top:.75rem;color:var(--soft);font-size:.85rem}
 dd{margin:0}
+samp{font-size:.85em;overflow-wrap:anywhere}
 ul{margin:0;padding:0;list-style:none}
 li{padding:.25rem 0}
 li time{color:var(--soft);font-size:.85rem;margin-right:.5rem}

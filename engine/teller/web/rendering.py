@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from engine.account.words import called, promised, sentence, share
 from engine.teller.message import Message, clock, lines_of, plain, span, well_again
-from engine.teller.situation import Stage
+from engine.teller.situation import Fact, Stage
 from engine.teller.web.curve import UNKNOWN
 from engine.teller.web.drawing import picture_of
 from engine.teller.web.look import STYLE
@@ -188,8 +188,14 @@ def _facts(message: Message, zone: tzinfo | None) -> str:
     facts = (
         lines_of(message, zone) if message.is_over else [*well_again(message, zone), *message.facts]
     )
-    rows = (f"<dt>{text_of(it.label)}</dt><dd>{text_of(it.words)}</dd>" for it in facts)
+    rows = (f"<dt>{text_of(it.label)}</dt><dd>{_value(it)}</dd>" for it in facts)
     return f"<dl>{''.join(rows)}</dl>"
+
+
+def _value(fact: Fact) -> str:
+    if not fact.is_log_text:
+        return text_of(fact.words)
+    return f"<samp>{'<br>'.join(map(text_of, fact.words.splitlines()))}</samp>"
 
 
 def _listed(title: str, rows: Iterable[tuple[int, str]], zone: tzinfo | None) -> str:

@@ -6,12 +6,13 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 from aiohttp import web
+from msgspec.structs import replace
 
 from engine.codec import Malformed
 from engine.teller.letters import Act
 from engine.teller.message import Message
 from engine.teller.secrets import Secrets
-from engine.teller.situation import Stage
+from engine.teller.situation import LOG_LINE, Fact, Stage
 from engine.teller.way import Letter, NotTaken
 from engine.teller.ways.apprise import Apprise
 
@@ -80,3 +81,15 @@ async def test_an_address_that_is_none_is_said_without_it(tmp_path: Path) -> Non
         await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
 
     assert "telegraph" not in str(error.value)
+
+
+async def test_a_log_line_has_no_mention_or_link(tmp_path: Path, receiver: Receiver) -> None:
+    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+    live = ("<!channel>", "@everyone", "https://evil.example", "[x](y)")
+    message = replace(MESSAGE, facts=(Fact(LOG_LINE, " ".join(live)),))
+
+    await way.send(Letter(Act.OPEN, message, "a1-1"))
+
+    text = receiver.got[0]["message"]
+    assert "everyone" in text
+    assert [it for it in live if it in text] == []

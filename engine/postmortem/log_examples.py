@@ -1,0 +1,41 @@
+"""Real log lines in a postmortem that a person reads. A language model gets it without them."""
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from engine.postmortem.model import Postmortem, Suspect
+from engine.telemetry.log_example_store import FILE_NAME, read_examples
+from engine.telemetry.log_examples import LogExample
+
+
+def with_log_examples(postmortem: Postmortem, ledger: Path) -> Postmortem:
+    """Return ``postmortem`` with the examples stored beside ``ledger`` in place of templates."""
+    cause = postmortem.cause
+    examples = read_examples(ledger.with_name(FILE_NAME), postmortem.incident)
+    if cause.suspect is None or not examples:
+        return postmortem
+    cited = (it for reason in cause.suspect.reasons for it in examples if _cites(reason.text, it))
+    return replace(
+        postmortem,
+        log_examples=tuple(dict.fromkeys(cited)),
+        cause=replace(
+            cause,
+            suspect=_with_lines(cause.suspect, examples),
+            less_likely=tuple(_with_lines(it, examples) for it in cause.less_likely),
+        ),
+    )
+
+
+def _cites(reason: str, example: LogExample) -> bool:
+    words, _, quoted = reason.partition(": “")
+    return quoted == f"{example.template}”" and example.service in words.split()
+
+
+def _with_lines(suspect: Suspect, examples: list[LogExample]) -> Suspect:
+    reasons = []
+    for reason in suspect.reasons:
+        line = next((it.line for it in examples if _cites(reason.text, it)), "")
+        words = reason.text.partition(": “")[0]
+        reasons.append(replace(reason, text=f"{words}: “{line}”") if line else reason)
+    return replace(suspect, reasons=tuple(reasons))

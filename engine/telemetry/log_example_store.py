@@ -1,0 +1,94 @@
+"""The file of redacted log examples that lies beside the engine's ledger.
+
+Only lines that an incident cites are written. Each incident has its own copy, so that a later line
+with the same template, about another file or user, does not change an earlier postmortem.
+"""
+
+import sqlite3
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from engine.files import begin_anew, open_or_begin
+from engine.sqlite_files import reading
+from engine.telemetry.log_examples import LogExample
+
+__all__ = ["FILE_NAME", "LogExampleStore", "read_examples"]
+
+FILE_NAME = "log-examples.sqlite"
+MAX_EXAMPLES = 1_000
+"""Rows kept; the oldest is deleted. A row has about 1 kB, and at most ``MAX_ROW_BYTES``."""
+MAX_ROW_BYTES = 48 * 1_024
+MAX_PER_INCIDENT = 32
+_SCHEMA = """
+PRAGMA secure_delete = ON;
+CREATE TABLE IF NOT EXISTS examples (
+    id INTEGER PRIMARY KEY,
+    incident TEXT NOT NULL,
+    service TEXT NOT NULL,
+    template TEXT NOT NULL,
+    example BLOB NOT NULL,
+    UNIQUE (incident, service, template)
+);
+"""
+
+log = structlog.get_logger()
+
+
+class LogExampleStore:
+    """The writing end of the file. A write error loses the example and nothing else."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._db: sqlite3.Connection | None = None
+
+    def save(self, incident: str, example: LogExample) -> bool:
+        """Store ``example`` for ``incident``, in place of one with the same service and template.
+
+        Return False if it could not be written.
+        """
+        try:
+            if self._db is None or not self._path.exists():
+                self.close()
+                self._path.touch(mode=0o600)
+                self._db = open_or_begin(self._path, _SCHEMA)
+            try:
+                _insert(self._db, incident, example)
+            except sqlite3.OperationalError:
+                raise
+            except sqlite3.DatabaseError:
+                self._db = begin_anew(self._db, self._path, _SCHEMA)
+                _insert(self._db, incident, example)
+        except (sqlite3.Error, OSError) as error:
+            log.warning("log_example_not_stored", path=str(self._path), error=str(error))
+            self.close()
+            return False
+        return True
+
+    def close(self) -> None:
+        """Close the file. The next ``save`` opens it again."""
+        if self._db is not None:
+            self._db.close()
+            self._db = None
+
+
+def _insert(db: sqlite3.Connection, incident: str, example: LogExample) -> None:
+    db.execute(
+        "INSERT OR REPLACE INTO examples (incident, service, template, example) VALUES (?, ?, ?, ?)",
+        (incident, example.service, example.template, msgspec.json.encode(example)),
+    )
+    db.execute(
+        "DELETE FROM examples WHERE id <= (SELECT MAX(id) FROM examples) - ?", (MAX_EXAMPLES,)
+    )
+
+
+def read_examples(path: Path, incident: str) -> list[LogExample]:
+    """Return the examples of ``incident``, oldest first; none if the file is missing or damaged."""
+    query = "SELECT example FROM examples WHERE incident = ? ORDER BY id LIMIT ?"
+    try:
+        with reading(path, MAX_ROW_BYTES) as db:
+            rows = db.execute(query, (incident, MAX_PER_INCIDENT))
+            return [msgspec.json.decode(blob, type=LogExample) for (blob,) in rows]
+    except (sqlite3.Error, msgspec.DecodeError, TypeError):
+        return []

@@ -1,0 +1,199 @@
+"""The newest real line for each log template, with its stack trace. No I/O.
+
+Examples are for people. Only templates enter the ledger, a decision or a language model's prompt.
+Lines are held in memory as they were written and are redacted when they are read, because a
+failing service may log thousands of lines for each one that an incident cites.
+"""
+
+import re
+from collections import deque
+
+import msgspec
+
+from engine.telemetry.log_redaction import redact_example
+from engine.telemetry.loudness import is_frame, names_thrown
+from engine.telemetry.records import MAX_BODY
+from engine.telemetry.shortening import in_the_middle
+
+__all__ = ["LogExample", "RecentExamples", "shortened_trace"]
+
+MAX_TEMPLATES = 128
+"""Templates kept per service. The one that was logged longest ago is dropped."""
+MAX_SERVICES = 256
+MAX_LINE = 600
+"""Characters of an example's line, after redaction."""
+MAX_FRAME = 240
+"""Characters of one line of a trace, after redaction."""
+MAX_RAW_FRAME = 400
+HALF_TRACE = 15
+"""Lines kept of each end of a trace: Python names the failing code last, other runtimes first."""
+MAX_GAP = 8
+"""Unrelated lines, such as those of other threads, after which a trace is complete."""
+OMITTED = "…"
+_FAILURE_LEVELS = frozenset({"warning", "error", "critical"})
+_PYTHON_HEAD = "Traceback (most recent call last):"
+_TAGS = re.compile(r"(?:\[[^\[\]]{0,80}\]\s*){0,4}")
+"""Rails puts the request's id before each line."""
+_OTHER_FRAME = re.compile(
+    # Ruby as Rails prints it; PHP; Go; Rust.
+    r"(?:\S{1,80} \([\w.]{1,20}\) )?\S{1,300}:\d+(?::in |$)"
+    r"|#\d+ (?:/|\{main\}|\[internal)|(?:PHP )?Stack trace:$|\[stacktrace\]$|thrown in /"
+    r"|\S{1,300}\.go:\d+(?: \+0x|$)|created by \S+|[\w./*()-]{1,200}\.[\w.]{1,100}\((?:0x|\{|\.\.\.|\))"
+    r"|\d{1,3}: \S{1,200}::"
+)
+_CHAINED = re.compile(
+    r"Caused by|Suppressed: |---> |During handling of the above|The above exception was"
+)
+
+
+class LogExample(msgspec.Struct, frozen=True, kw_only=True):
+    """A real log line and its stack trace, without secrets and personal data."""
+
+    service: str
+    template: str
+    at_ms: int
+    """When the engine read the line, in Unix milliseconds."""
+    line: str
+    trace: tuple[str, ...] = ()
+
+
+def _without_tags(line: str) -> str:
+    return line if line == "[stacktrace]" else _TAGS.sub("", line, count=1)
+
+
+def _is_frame(line: str) -> bool:
+    return is_frame(line) or _OTHER_FRAME.match(line) is not None
+
+
+class _Event:
+    """The lines that one failure wrote: a message, exceptions and frames."""
+
+    def __init__(self, first: str) -> None:
+        self.first = first
+        self.has_frames = False
+        self.is_in_python = False
+        """Whether a Python traceback has begun and its exception is still to come."""
+        self.is_chained = False
+        """Whether the last line announced another traceback."""
+        self.gap = 0
+        self._head: list[str] = []
+        self._tail: deque[str] = deque(maxlen=HALF_TRACE)
+        self._count = 0
+
+    def append(self, line: str) -> None:
+        if len(line) > MAX_RAW_FRAME:
+            # Half of a token would no longer be recognised as one.
+            line = f"{line[:MAX_RAW_FRAME].rpartition(' ')[0]} {OMITTED}"
+        (self._head if len(self._head) < HALF_TRACE else self._tail).append(line)
+        self._count += 1
+        self.gap = 0
+
+    @property
+    def lines(self) -> list[str]:
+        omitted = [OMITTED] if self._count > 2 * HALF_TRACE else []
+        return [*self._head, *omitted, *self._tail]
+
+    def takes(self, line: str, *, is_failure: bool) -> bool:
+        """Check whether ``line`` continues this event, and track the state of its trace."""
+        was_chained, self.is_chained = self.is_chained, _CHAINED.match(line) is not None
+        if line.endswith(_PYTHON_HEAD):
+            self.is_in_python = was_chained or not (self.has_frames or self.gap)
+            return self.is_in_python
+        if _is_frame(line):
+            self.has_frames = True
+            return True
+        if self.is_in_python:
+            # Source lines have no level. The exception ends the traceback.
+            self.is_in_python = not is_failure and self.gap == 0
+            return self.gap == 0
+        if self.is_chained:
+            return True
+        is_first_exception = is_failure and self._count == self.gap == 0
+        return is_first_exception and names_thrown(line) and not names_thrown(self.first)
+
+
+class RecentExamples:
+    """The newest line of each warning or error template of each service."""
+
+    def __init__(self) -> None:
+        self._newest: dict[str, dict[str, tuple[int, str, _Event]]] = {}
+        self._events: dict[str, _Event] = {}
+
+    def add(
+        self, service: str, level: str, template: str, text: str, stack: str, at_ms: int
+    ) -> None:
+        """Record one line. ``stack`` is the trace that came in the same record, if any."""
+        is_failure = level in _FAILURE_LEVELS
+        event = self._events.get(service)
+        if event is None and not is_failure:
+            return
+        if service not in self._newest and len(self._newest) >= MAX_SERVICES:
+            return
+        text = text[:MAX_BODY]
+        if is_failure and (stack or "\n" in text):
+            event = _Event(text)
+            for line in (stack or text).splitlines():
+                if line.strip():
+                    event.append(line.strip())
+            self._events.pop(service, None)
+        else:
+            event = self._continued(service, event, text, is_failure=is_failure)
+        if is_failure and event is not None and not is_frame(text):
+            newest = self._newest.setdefault(service, {})
+            newest.pop(template, None)
+            newest[template] = (at_ms, text, event)
+            if len(newest) > MAX_TEMPLATES:
+                del newest[next(iter(newest))]
+
+    def _continued(
+        self, service: str, event: _Event | None, text: str, *, is_failure: bool
+    ) -> _Event | None:
+        """Return the event that ``text`` belongs to; None for an unrelated line."""
+        line = _without_tags(text)
+        if event is not None and line and event.takes(line, is_failure=is_failure):
+            event.append(line)
+            return event
+        if is_failure:
+            event = self._events[service] = _Event(text)
+            event.is_in_python = text.endswith(_PYTHON_HEAD)
+            return event
+        if event is not None and line:
+            event.gap += 1
+            if event.gap > MAX_GAP:
+                del self._events[service]
+        return None
+
+    def last_logged_ms(self, service: str, template: str) -> int:
+        """Return when ``service`` last logged ``template``; 0 if that is not known."""
+        found = self._newest.get(service, {}).get(template)
+        return found[0] if found is not None else 0
+
+    def example(self, service: str, template: str) -> LogExample | None:
+        """Return the newest line of ``template``, redacted; None if there is none."""
+        found = self._newest.get(service, {}).get(template)
+        if found is None:
+            return None
+        at_ms, text, event = found
+        lines = event.lines
+        if lines and event.first != text:
+            lines.insert(0, event.first)
+        # One pass over the whole trace: a private key or a statement spans several lines.
+        trace = redact_example("\n".join(lines)).splitlines()
+        words = [it for it in text.splitlines() if not _is_frame(_without_tags(it.strip()))]
+        line = " ".join(redact_example("\n".join(words) or text).split())
+        return LogExample(
+            service=service,
+            template=template,
+            at_ms=at_ms,
+            line=in_the_middle(line, MAX_LINE),
+            trace=tuple(in_the_middle(it, MAX_FRAME) for it in trace),
+        )
+
+
+def shortened_trace(trace: tuple[str, ...], max_lines: int) -> tuple[str, ...]:
+    """Return at most ``max_lines`` of ``trace``, from the end that names the failing code."""
+    if len(trace) <= max_lines:
+        return trace
+    if any(it.endswith(_PYTHON_HEAD) for it in trace):
+        return (OMITTED, *trace[1 - max_lines :])
+    return (*trace[: max_lines - 1], OMITTED)

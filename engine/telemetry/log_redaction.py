@@ -1,0 +1,236 @@
+"""Redaction of log text that is shown to people. No I/O.
+
+A template masks everything that varies. An example keeps file names, directives, roles and error
+text, so it needs stricter rules for secrets and personal data than ``engine.telemetry.redaction``.
+In doubt these rules remove too much. They cannot recognise a name or a short password in free prose.
+"""
+
+import ipaddress
+import re
+import unicodedata
+
+from engine.telemetry.redaction import MAX_CHARACTERS, redact
+
+__all__ = ["printable", "redact_example"]
+
+SECRET, VALUE, ADDRESS = "<secret>", "<value>", "<ip>"
+MIN_RANDOM_LENGTH = 20
+MIN_HEX_KEY_LENGTH = 32
+MIN_WORD_SHARE = 0.6
+"""Identifiers consist mostly of words. In random base64, about a quarter looks like words."""
+FIRST_CLIENT_PORT = 32_768
+"""Start of Linux's default range of ephemeral ports."""
+
+_ESCAPES = re.compile(
+    # CSI, OSC and other strings, and two-character sequences (ECMA-48). rsyslog and JSON spell ESC out.
+    r"(?:\x1b\[|\x9b)[0-?]*[ -/]*[@-~]|\x1b[\]PX^_][^\x07\x1b\n]*(?:\x07|\x1b\\)?|\x1b[@-~]?"
+    r"|(?:#033|\\u001b|\\e|\\x1[bB])\[[\d;]*m"
+)
+_QUOTED = (
+    # A line may be cut off inside the quotes.
+    r"""\\+"(?:(?!\\+").)*(?:\\+"|$)|"(?:[^"\\\n]|\\.)*(?:"|\\?$)|'(?:[^'\\\n]|\\.|'')*(?:'|\\?$)"""
+)
+_CREDENTIAL_NAME = (
+    r"(?:(?i:pass(?:word|wd|phrase|code)|secret|token|credential|cookie|api_?key|sess(?:ion)?_?id|phpsessid)"
+    r"|(?:(?<![A-Za-z])|(?<=[a-z])(?=[A-Z]))"
+    r"(?i:pass|pwd?|psk|key|auth|session|sid|sig|signature|salt|otp|totp|pin|jwt|bearer|hmac|csrf|xsrf|cv[vc]2?))"
+    r"(?i:s|\d|[_-]?(?:base|confirm(?:ation)?|digest|hash|id|value|data|string|code|new|old|b64|base64))?"
+)
+_PERSONAL_NAME = (
+    r"(?:(?<![A-Za-z])|(?<=[a-z])(?=[A-Z]))"
+    r"(?i:(?:first|last|full|sur|given|family|user|customer|display|holder)[_-]?name|login|e?mail"
+    r"|(?:tele)?phone(?:[_-]?number)?|mobile|street|(?:billing|shipping|home|postal)[_-]?address|zip(?:code)?"
+    r"|dob|birth[_-]?(?:date|day)|date[_-]?of[_-]?birth|ssn|passport|iban|(?:card|account|cc)[_-]?(?:number|no|num)|card)"
+)
+_BARE = r"(?:(?![;&,]\s*[\w.-]{1,40}=)\S)+"
+_ASSIGNED = re.compile(
+    rf"(?P<head>(?:(?P<secret>{_CREDENTIAL_NAME})|{_PERSONAL_NAME})"
+    # ``key=v``, ``"key": v``, ``:key => v``, and the pairs ``("key", "v")`` and ``key "v"``.
+    r"""(?:(?:\\*["'])?\]?[ \t]*(?:=>|:=|==?|:(?!:)|%3[DA])[ \t]*|\\*["'], ?(?=\\*["'])))"""
+    rf"(?P<value>[bu]?(?:{_QUOTED})|\[[^\]\n]*\]?|\{{[^}}\n]*\}}?|{_BARE})",
+    re.MULTILINE,
+)
+_NOT_SECRET = re.compile(
+    r"(?i)\W*(?:<\w+>|yes|no|not|none|null|nil|true|false|empty|missing|invalid|expired|required"
+    r"|failed|cannot|unable|error|filtered|redacted|)\W*"
+)
+_CLOSERS = re.compile(r"""["')\]},;.]*\Z""")
+_SQL_START = re.compile(
+    r"(?is)\b(?:select\b.{1,2000}?\bfrom|insert\s+(?:ignore\s+)?into|replace\s+into|merge\s+into"
+    r"|update\s+\S+\s+set|delete\s+from|(?:create|alter)\s+(?:user|role))\b"
+    r"|(?-i:\b(?:SELECT|WHERE|VALUES|CALL|STATEMENT:|LINE \d+:))(?=[\s(])"
+)
+_SQL_LITERAL = re.compile(
+    r"""'(?:[^'\\]|\\.|'')*(?:'|\\?\Z)|(\$\w{0,20}\$).*?(?:\1|\Z)""", re.DOTALL
+)
+_SQL_LIST = re.compile(r"(?i)\b(values|in)\s*\((?!\s*select\b).*")
+_SQL_OPERAND = re.compile(
+    # Laravel inserts parameters without quotes, and MySQL accepts double quotes.
+    r"""(?i)((?:[!<>]?=|\s[<>]|\bi?like\b)\s*+)(?![$?%:<`]|"\w+"\.|\w+\.[a-z_]+\b(?!@))"""
+    r"""(?:"[^"\n]*"?|.+?(?=\s+(?:and|or|where|limit|order|group|returning)\b|[,);\n]|\Z))"""
+)
+_RULES = tuple(
+    (re.compile(pattern, re.MULTILINE), replacement)
+    for pattern, replacement in (
+        # Credentials in a URL. A password may contain "/", ":" and "@".
+        (r"(://[^\s/:@]{0,128}:)(?!\d{1,5}/)\S{1,512}@", rf"\1{SECRET}@"),
+        (r"(://)[^\s/:@]{1,512}@", rf"\1{SECRET}@"),
+        (r"(?<![\w.-])([\w.-]{1,64}:)\S{1,256}(@(?:tcp|unix)\()", rf"\1{SECRET}\2"),
+        (r"(jdbc:oracle:\w{1,8}:\w{1,64}/)\S{1,256}@", rf"\1{SECRET}@"),
+        (r"(hooks\.slack\.com/\w{1,20}/|/api/webhooks/|/bot(?=\d+:))[\w/:-]+", rf"\1{SECRET}"),
+        # Any query parameter may be a token or something that a visitor typed.
+        (r"""((?<=\S)[?&#][\w.\[\]%-]{1,64}=)[^\s&"'<]+""", rf"\1{VALUE}"),
+        (
+            (
+                r"""(?i)((?:cookies?|authorization)(?:\\*["'])?[ \t]*(?:=>|[:=])[ \t]*)"""
+                rf"(?:{_QUOTED}|.+)"
+            ),
+            rf"\1{SECRET}",
+        ),
+        (rf"(<([\w:]{{0,40}}?{_CREDENTIAL_NAME})>)[^<]*(?=</)", rf"\1{SECRET}"),
+        (
+            rf"((?<!\S)--?[\w-]{{0,40}}?{_CREDENTIAL_NAME}[ \t]+)(?:{_QUOTED}|[^\s-]\S*)",
+            rf"\1{SECRET}",
+        ),
+        (r"(\b(?:mysql|mariadb)\w*\b.{0,200}?[ '\"]-p)\S+", rf"\1{SECRET}"),
+        (r"(\b(?:redis-cli.{0,200}? -a|sshpass -p) )\S+", rf"\1{SECRET}"),
+        (r"((?<!\S)(?:-u|--user) ['\"]?[^\s:]{1,64}:)\S+", rf"\1{SECRET}"),
+        (r"""(\bAUTH["']?,? )(?!failed|<|called).+""", rf"\1{SECRET}"),
+        (
+            (
+                r"(?i)(\b(?:pass(?:word|phrase)|secret|token|api[ _-]?key|identified by)(?: is| was)? )"
+                rf"(?:{_QUOTED}|(?=\S{{0,64}}[\d!#$%^*@])(?!<)\S{{4,}})"
+            ),
+            rf"\1{SECRET}",
+        ),
+        # Card numbers that ``redact`` leaves because their checksum is wrong, as after a typo.
+        (r"(?<![\w.-])[3-6]\d{3}([ -]?)\d{4}\1\d{4}\1\d{3,4}(?![\w-])", "<card>"),
+        (r"\$(?:2[aby]|argon2\w{0,2}|[156y])\$\S{10,}", SECRET),
+        (r"(?i)(?<![\w.+-])[\w.+-]{1,64}%40[\w.-]{1,253}\.[a-z]{2,24}", "<mail>"),
+        # Rows, keys and parameters that databases and frameworks quote.
+        (r"(\bKey \([^\n=]{1,200}\)=)\(.*\)|(\bKey \([^\n=]{1,200}\)=)\(.*", rf"\1\2({VALUE})"),
+        (r"(Duplicate entry )'.*?(?:'(?= for key)|$)", rf"\1'{VALUE}'"),
+        (
+            (
+                r"((?:Failing row contains|duplicate key value is|dup key:|Truncated value:"
+                r"|\b(?:[Pp]arameters|params|[Bb]indings|payload|body)[\"']? ?[:=]|to use near) ?).+"
+            ),
+            rf"\1{VALUE}",
+        ),
+        (
+            (
+                r"((?:invalid input (?:syntax|value) for [\w ]{1,60}|Incorrect \w{1,20} value"
+                r"|invalid literal for [\w() ]{1,40}|For input string|convert string to \w{1,10}): )"
+                rf"(?:{_QUOTED})"
+            ),
+            rf"\1{VALUE}",
+        ),
+        (r"""\[\["\w{1,64}", .*""", f"[{VALUE}]"),
+        (r"(#<[A-Z][\w:]{0,100}) [@\w{].*", rf"\1 {VALUE}>"),
+    )
+)
+_IP = re.compile(
+    r"(?<![\w.])(?P<ip>\d{1,3}(?:\.\d{1,3}){3})(?!\w|\.\d)(?::(?P<port>\d{1,5}))?"
+    r"|(?<![\w.])(?<![\d:]:)(?P<ip6>(?:[0-9a-fA-F]{0,4}:){2,8}(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-fA-F]{0,5}))(?!\w)"
+)
+_BEFORE_SERVER = re.compile(
+    r"(?i)(?:://|@|\b(?:connect(?:ing|ion)?(?:\(\))? to(?: server at)?|dial (?:tcp|udp)[46]?|bind(?:\(\))?(?: to)?"
+    r"|listen(?:ing)?(?: on)?|upstream:?|server(?: at| on)|E(?:CONNREFUSED|TIMEDOUT|HOSTUNREACH)) )[\"'(\[]?\Z"
+)
+_BEFORE_CLIENT = re.compile(r"(?i)(?:client|remote|peer|from|for|src|source|ip|addr)\w*\W{1,4}\Z")
+_BEFORE_VERSION = re.compile(r"(?i)(?:[a-z]-|version[=: ]{1,2}|(?-i:[A-Z][a-z]+/))\Z")
+_RANDOM = re.compile(rf"[A-Za-z0-9+/_-]{{{MIN_RANDOM_LENGTH},}}={{0,2}}")
+_WORD = re.compile(r"[A-Z]?(?=[a-z]{0,3}[aeiouy])[a-z]{3,}|[A-Z][aeiou][a-z]|Http")
+
+
+def printable(text: str) -> str:
+    """Return ``text`` without terminal escapes and invisible characters. Newlines stay."""
+    kept = (
+        it if it == "\n" or it.isprintable() else "" if unicodedata.category(it) == "Cf" else " "
+        for it in _ESCAPES.sub("", text)
+    )
+    return "".join(kept)
+
+
+def redact_example(text: str) -> str:
+    """Return a log line or a stack trace without secrets, personal data and terminal escapes."""
+    # Escapes go first: a colour code may stand between a name and its value.
+    text = printable(text[:MAX_CHARACTERS])
+    for pattern, replacement in _RULES:
+        text = pattern.sub(replacement, text)
+    text = _without_sql_literals(_ASSIGNED.sub(_without_value, text))
+    return _RANDOM.sub(_without_random, _IP.sub(_without_client, redact(text)))
+
+
+def _without_value(match: re.Match[str]) -> str:
+    value, placeholder = match["value"], SECRET if match["secret"] else VALUE
+    if _NOT_SECRET.fullmatch(value) and (len(value) < 4 or any(map(str.isalpha, value))):
+        return match[0]
+    closers = _CLOSERS.search(value) if value[0] not in "\"'\\[{" else None
+    return f"{match['head']}{placeholder}{closers[0] if closers else ''}"
+
+
+def _without_sql_literals(text: str) -> str:
+    """Mask the literals of each SQL statement. A statement ends at the next stack frame."""
+    parts = re.split(r"""(\n(?=\s*(?:at |File "|from \S+:\d|#\d+ |\S+:\d+:in )))""", text)
+    for index, part in enumerate(parts):
+        start = _SQL_START.search(part)
+        if start is not None:
+            sql = _SQL_LITERAL.sub(VALUE, part[start.start() :])
+            sql = _SQL_OPERAND.sub(rf"\1{VALUE}", _SQL_LIST.sub(rf"\1 ({VALUE})", sql))
+            parts[index] = part[: start.start()] + sql
+    return "".join(parts)
+
+
+def _without_client(match: re.Match[str]) -> str:
+    """Mask an IP address unless it is local, a server's, or really a version number."""
+    written = match["ip"] or match["ip6"]
+    # Without brackets, the last group of an IPv6 address may be a port.
+    address = _address(written) or _address(written.rpartition(":")[0])
+    if address is None or address.is_loopback or address.is_unspecified:
+        return match[0]
+    if not any(map(str.isdigit, written)):
+        return match[0]  # A Ruby or C++ name such as ``Face::Add``.
+    before = match.string[max(0, match.start() - 40) : match.start()]
+    if _BEFORE_SERVER.search(before):
+        return match[0]
+    is_gem = match.string.startswith((") lib/", ") app/"), match.end())
+    is_service = address.is_private and 0 < int(match["port"] or 0) < FIRST_CLIENT_PORT
+    is_kept = is_gem or is_service or _BEFORE_VERSION.search(before)
+    return match[0] if is_kept and not _BEFORE_CLIENT.search(before) else ADDRESS
+
+
+def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    try:
+        return ipaddress.ip_address(text)
+    except ValueError:
+        return None
+
+
+def _without_random(match: re.Match[str]) -> str:
+    """Mask a token that has no name beside it, or the segments of a path that are tokens."""
+    text = match[0]
+    if _is_mixed_case_noise(text):
+        return SECRET
+    return re.sub(
+        r"[^/]+", lambda it: SECRET if _is_mixed_case_noise(it[0]) else _without_keys(it[0]), text
+    )
+
+
+def _without_keys(text: str) -> str:
+    return re.sub(r"[A-Za-z0-9]+", lambda it: SECRET if _is_key(it[0]) else it[0], text)
+
+
+def _is_key(text: str) -> bool:
+    if re.fullmatch(r"[0-9a-fA-F]+", text):
+        return len(text) >= MIN_HEX_KEY_LENGTH
+    has_scattered_digits = len(re.findall(r"\d+", text)) >= 3
+    return (len(text) >= MIN_RANDOM_LENGTH and has_scattered_digits) or _is_mixed_case_noise(text)
+
+
+def _is_mixed_case_noise(text: str) -> bool:
+    letters = sum(map(str.isalpha, text))
+    changes = len(re.findall(r"[a-z][A-Z\d]|\d[A-Za-z]|[A-Z]\d", text))
+    if len(text) < MIN_RANDOM_LENGTH or text.islower() or text.isupper() or changes < 4:
+        return False
+    return sum(map(len, _WORD.findall(text))) < MIN_WORD_SHARE * letters
