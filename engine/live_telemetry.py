@@ -36,6 +36,7 @@ from engine.telemetry.adapters.local_status import LocalStatus
 from engine.telemetry.adapters.prometheus_api import PrometheusQueries
 from engine.telemetry.adapters.promise import PromiseKept, entry_of
 from engine.telemetry.followed_logs import FollowedLogs
+from engine.telemetry.logs import LineSink
 from engine.telemetry.process_numbers import ProcessNumbers
 from engine.telemetry.provenance import SentDirectly
 from engine.telemetry.records import Batch, LogRecord, Point, Record, Span
@@ -81,6 +82,7 @@ class Sources:
         in_question: Callable[[], Collection[str]] = frozenset,
         agents: int = 0,
         answered: Path | None = None,
+        on_line: LineSink | None = None,
     ) -> None:
         """``process`` names who listens; its ``place`` among all tells ports and moments apart.
 
@@ -122,7 +124,7 @@ class Sources:
         self._hearing = Ingest(
             {(bound.service, bound.metric): bound for bound in settings.limit},
             manifest,
-            Sinks(see, keep, remember),
+            Sinks(see, keep, remember, on_line),
         )
         names = self._hearing.names if manifest is not None else None
         if names is not None:

@@ -252,10 +252,11 @@ def _write(target: str, text: str) -> None:
 
 def _tell(past: "Past", key: str, args: argparse.Namespace) -> None:
     from engine.postmortem.as_text import WIDTH
+    from engine.postmortem.log_examples import with_log_examples
     from engine.postmortem.past import zone_at
     from engine.postmortem.template import Format, write
 
-    told = past.postmortem(key)
+    told = with_log_examples(past.postmortem(key), past.ledger)
     zone = UTC if args.utc else zone_at(told.began_ms)
     if args.action == "show":
         width = terminal_width(WIDTH)

@@ -4,7 +4,7 @@ from base64 import b64encode
 from collections.abc import Iterable
 from html import escape
 
-from engine.postmortem.blocks import Block, Folded, Items, Paragraph, Plot, Proofs, Table
+from engine.postmortem.blocks import Block, Code, Folded, Items, Paragraph, Plot, Proofs, Table
 from engine.postmortem.plain import cell, plain
 from engine.postmortem.plots import svg
 
@@ -55,6 +55,8 @@ def _block(block: Block) -> str:
     match block:
         case Paragraph(said):
             return f"<p>{text(said)}</p>"
+        case Code(code):
+            return '<pre style="white-space: pre-wrap">' + "\n".join(map(text, code)) + "</pre>"
         case Table(titles, rows):
             return _table(titles, rows)
         case Items(items, to_do):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from engine.postmortem.blocks import Block, Folded, Items, Paragraph, Plot, Table
+from engine.postmortem.blocks import Block, Code, Folded, Items, Paragraph, Plot, Table
 from engine.postmortem.plain import cell, markdown, plain
 from engine.postmortem.plots import bars
 
@@ -16,6 +16,11 @@ def _block(block: Block) -> str:
     match block:
         case Paragraph(text):
             return markdown(text)
+        case Code(said):
+            fence = "```"
+            while any(fence in it for it in said):
+                fence += "`"
+            return "\n".join([f"{fence}text", *map(plain, said), fence])
         case Table(titles, rows):
             return _table(titles, rows)
         case Items(items, to_do):

@@ -3,7 +3,7 @@
 import textwrap
 from collections.abc import Iterable
 
-from engine.postmortem.blocks import Block, Folded, Items, Paragraph, Plot, Table
+from engine.postmortem.blocks import Block, Code, Folded, Items, Paragraph, Plot, Table
 from engine.postmortem.plain import plain
 from engine.postmortem.plots import bars
 
@@ -21,6 +21,9 @@ def _block(block: Block, width: int) -> str:
     match block:
         case Paragraph(text):
             return textwrap.fill(plain(text), width)
+        case Code(code):
+            wrapped = (textwrap.wrap(plain(it), width - 4, subsequent_indent="  ") for it in code)
+            return "\n".join(f"    {part}" for parts in wrapped for part in parts)
         case Table(titles, rows):
             return _table([titles, *rows] if titles else list(rows), width)
         case Items(items):

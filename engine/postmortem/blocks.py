@@ -13,6 +13,12 @@ class Paragraph(Block, frozen=True):
     text: str
 
 
+class Code(Block, frozen=True):
+    """Lines of a log, shown in a fixed-width font."""
+
+    lines: tuple[str, ...]
+
+
 class Table(Block, frozen=True):
     """Rows under titles."""
 

@@ -47,6 +47,7 @@ def _rows(told: Postmortem, at: At) -> Iterator[tuple[str, str]]:
     yield "How long", _how_long(told, at)
     yield "What was lost", f"{sentence(lost(account) or 'nobody counted what users lost')}."
     yield "Why", f"{why(told.cause)}." if told.cause.suspect else _nobody_knows(told.meanwhile)
+    yield "What the log said", next((it.line for it in told.log_examples), "")
     before = [f"{at(it.at_ms, '%H:%M')} {changed(it)}" for it in account.changes]
     yield "What changed before", sentence("; ".join(before))
     calls = [f"{at(it.at_ms, '%H:%M')} {called(it)}" for it in account.called]

@@ -7,6 +7,7 @@ import msgspec
 
 from engine.account.model import Account
 from engine.stream.state import TimelineEntry
+from engine.telemetry.log_examples import LogExample
 from engine.vocabulary import Certificate
 
 FORMAT = 1
@@ -189,3 +190,5 @@ class Postmortem(Part, frozen=True, kw_only=True):
     """What was wrong elsewhere while it was open, with the incident's key, as far as its cause is known."""
     log_ends_ms: int = 0
     """When a copy of the log ends in which it is open; 0 where the log goes on, or has its end."""
+    log_examples: tuple[LogExample, ...] = ()
+    """The real lines behind the cause, with their stack traces. Empty in what a model receives."""

@@ -21,6 +21,7 @@ from engine.postmortem.gathering import NOTHING_BESIDE, Gathering
 from engine.postmortem.impact import Bad, bad_spans
 from engine.postmortem.index import Index
 from engine.postmortem.listing import begun
+from engine.postmortem.log_examples import with_log_examples
 from engine.postmortem.model import Postmortem
 from engine.postmortem.telling import tell
 from engine.postmortem.template import Format, write
@@ -144,7 +145,7 @@ class Past:
         Raises:
             Malformed: there is none of that name, or the ledger is damaged.
         """
-        told = self.postmortem(key)
+        told = with_log_examples(self.postmortem(key), self._fold.path)
         return write(told, Format.TEXT, zone_at(told.began_ms), width=width)
 
     def replay(self, key: str) -> Recording:

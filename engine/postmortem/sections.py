@@ -7,7 +7,17 @@ from datetime import UTC, datetime, tzinfo
 import msgspec
 
 from engine.account.words import changed, headline, promised, sentence
-from engine.postmortem.blocks import Block, Folded, Items, Line, Paragraph, Plot, Proofs, Table
+from engine.postmortem.blocks import (
+    Block,
+    Code,
+    Folded,
+    Items,
+    Line,
+    Paragraph,
+    Plot,
+    Proofs,
+    Table,
+)
 from engine.postmortem.front import account_table, next_steps
 from engine.postmortem.model import Graph, Postmortem, Reason, Suspect
 from engine.postmortem.moments import who_in_words
@@ -181,6 +191,10 @@ class Sections:
         if cause.suspect.reasons:
             rows = tuple((it.text, _strength(it)) for it in cause.suspect.reasons)
             yield Table(("evidence", "speaks"), rows)
+        for example in self._told.log_examples:
+            if example.trace:
+                yield Paragraph(f"Stack trace in the log of {example.service}:")
+                yield Code(example.trace)
         others = [
             *((it, f"less likely, {100 * it.probability:.0f} %") for it in cause.less_likely),
             *((it, "ruled out") for it in cause.ruled_out),

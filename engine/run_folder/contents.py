@@ -89,6 +89,7 @@ KINDS = (
     Kind("engine/tape.sqlite", "telemetry", 4 * GIB, "the engine: two hours"),
     Kind("engine/trace.sqlite", "the agents' messages", 64 * MIB, "the engine: 200,000"),
     Kind("engine/sightings.sqlite", "what screens showed", 512 * MIB, "the engine: two hours, incidents longer"),
+    Kind("engine/log-examples.sqlite", "redacted log lines of incidents", 64 * MIB, "the engine: 1,000 lines"),
     Kind("engine/handover.jsonl", "who was told what", MIB, "an earlier release; only read"),
     Kind("engine/events.cursor", "which events were sent", KIB, "written anew"),
     Kind("engine/evidence/**", "proofs against agents", 64 * MIB, "one for each agent"),

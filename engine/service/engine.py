@@ -53,6 +53,7 @@ from engine.projection import Projection
 from engine.service.agent_replacement import Replacements
 from engine.service.commit_naming import CommitNaming
 from engine.service.housekeeping import Housekeeping
+from engine.service.incident_logs import IncidentLogs
 from engine.service.message_trace import Trace
 from engine.service.operator_commands import BackChannel, Knock
 from engine.service.reading_afar import Readings
@@ -190,6 +191,7 @@ class Engine:
         )
         self._folder = Housekeeping(paths.private)
         self._runbooks = RunbookNaming(paths, self._council)
+        self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
         self._commits = CommitNaming(repository_of(self._settings, paths))
         self._warnings: list[str] = []
         """What a person must know of this engine, beside what is handed over."""
@@ -251,6 +253,7 @@ class Engine:
                 await self._drills.close()
             self._trace.close()
             self._sightings.close()
+            self._incident_logs.close()
             self._tape.close()
             self._store.close()
 
@@ -342,6 +345,7 @@ class Engine:
                 in_question=self._in_question,
                 agents=place,
                 answered=self._paths.engine_ledger.with_name("answered"),
+                on_line=self._incident_logs.add,
             ).run()
             return
         async with serve_span_intake(self._paths, self._tape.take, self._clock):
@@ -354,6 +358,7 @@ class Engine:
                 self._clock,
                 phase_ms=500,
                 on_seen=self._tape.see,
+                on_line=self._incident_logs.add,
             ).run()
 
     def _see(self, seen: Observation) -> None:
@@ -454,7 +459,7 @@ class Engine:
                 self._shown = replace(self._shown, deploys=dict(self._deployer.rows))
             hub.tell([*self._projection.news(), *self._told])
             self._told.clear()
-            hub.publish(self._shown)
+            hub.publish(self._incident_logs.in_state(self._shown))
             self._sightings.see(self._shown, self._clock.monotonic_ns())
             await asyncio.sleep(SHOW_EVERY_S)
 
@@ -571,7 +576,7 @@ class Engine:
             ledger, ledger_remedy = self._follower.fault or ("", "")
             await self._informer.tell(
                 replace(
-                    situation,
+                    self._incident_logs.in_situation(situation),
                     ready=ready,
                     disk=folder.trouble,
                     make_room=folder.remedy,

@@ -156,6 +156,12 @@ class IncidentRow(Row, frozen=True):
     """What keeps the swarm from going on with it; empty for nothing, null where the engine does not say."""
     hurts_users: bool | None = None
     """Whether users fail now where its trouble shows; null where the engine does not say."""
+    log_line: str | None = None
+    """The redacted log line that supports the diagnosis; null if the engine has none."""
+    log_trace: tuple[str, ...] | None = None
+    """The stack trace of that line."""
+    log_ms: int | None = None
+    """When the engine read that line."""
 
 
 class LedgerRow(Row, frozen=True):

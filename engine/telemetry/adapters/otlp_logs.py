@@ -14,9 +14,9 @@ from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, LogReader
 from engine.telemetry.adapters.otlp_attributes import seconds_of, text_of
 from engine.telemetry.adapters.otlp_spans import MAX_LOOKED_AT
 from engine.telemetry.adapters.series import Unusable
-from engine.telemetry.levels import severity_of
+from engine.telemetry.levels import is_loud, severity_of
 from engine.telemetry.records import MAX_BODY, LogRecord, Record
-from engine.telemetry.stacks import without_frames
+from engine.telemetry.stacks import stack_within_limit, without_frames
 from engine.telemetry.structured import (
     ERRORS,
     LEVELS,
@@ -27,6 +27,7 @@ from engine.telemetry.structured import (
     THROWN,
     first_text,
     level_in,
+    stack_in,
     thrown_in,
 )
 
@@ -91,10 +92,12 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
             severity = "error"
         elif reader.is_unclear and len(unclear) < MOST_UNCLEAR:
             unclear.append(body[:MAX_BODY])
+    stack = stack_in(fields) or stack_within_limit(body) if is_loud(severity) else ""
     body = without_frames(body)
     if thrown:
         body = f"{body} [{thrown}]" if body else thrown
-    return [LogRecord(at_s, service, severity, body[:MAX_BODY], row.trace_id[:TRACE_BYTES].hex())]
+    trace_id = row.trace_id[:TRACE_BYTES].hex()
+    return [LogRecord(at_s, service, severity, body[:MAX_BODY], trace_id, stack)]
 
 
 def _thrown(fields: Mapping[str, str], body: str) -> str:
