@@ -9,6 +9,7 @@ import shutil
 from math import isfinite
 from pathlib import Path
 from typing import Annotated, TypeVar
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -39,15 +40,35 @@ R = TypeVar(
 Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]
 
 
-HealthUrl = Annotated[
-    str, msgspec.Meta(pattern=r"^(https?://[^\s/]|tcp://[^\s/]+:\d+$)", max_length=2_000)
-]
+HealthUrl = Annotated[str, msgspec.Meta(max_length=2_000)]
+"""Checked by ``_check_url``, whose error names the setting."""
 
 
 HostName = Annotated[
     str,
     msgspec.Meta(pattern=r"^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:\d{1,5})?$", max_length=255),
 ]
+
+
+def _check_url(setting: str, url: str) -> None:
+    """Raise a ``ValueError`` that names ``setting`` unless ``url`` can be probed. It shows no password."""
+    scheme, separator, rest = url.partition("://")
+    address = (rest if separator else url).rpartition("@")[2].partition("?")[0]
+    shown = f"{scheme}://{address}" if separator else address
+    if not separator:
+        raise ValueError(f"{setting}: {shown!r} has no scheme. Use {f'http://{shown}'!r}")
+    if scheme not in ("http", "https", "tcp"):
+        raise ValueError(f"{setting}: {shown!r} must begin with http://, https:// or tcp://")
+    try:
+        parts = urlsplit(url)
+        host, port = parts.hostname or "", parts.port
+    except ValueError:
+        host, port = "", None
+    if not host or any(map(str.isspace, host)):
+        example = f"{scheme}://127.0.0.1:8080 or {scheme}://[::1]:8080"
+        raise ValueError(f"{setting}: {shown!r} has no valid host and port. Use {example}")
+    if scheme == "tcp" and (port is None or not url.endswith(f":{port}") or "/" in rest):
+        raise ValueError(f"{setting}: {shown!r} must have the form tcp://HOST:PORT")
 
 
 class Doors(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -116,15 +137,23 @@ class Promise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Who answers users first; without it, whoever is called from outside."""
     host: HostName | None = None
     """The name by which users come, where ``url`` has only an address: many servers answer nobody else."""
+    ca_file: str = ""
+    """The absolute path of a PEM file with a private certificate authority to trust."""
+    verify_tls: bool = True
+    """False checks only the certificate's validity dates, and not its issuer or host name."""
 
     def __post_init__(self) -> None:
         """Refuse what asks nobody, or two."""
         if bool(self.url) == bool(self.query):
             raise ValueError("name url or query, and not both")
+        if self.url:
+            _check_url("url", self.url)
+        if self.ca_file and not Path(self.ca_file).is_absolute():
+            raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Write the whole path")
 
     def asked(self, server: Server | None) -> Asked:
         """What is asked, of ``server`` where it is a query."""
-        return Asked(self.url, self.query, server, self.host or "")
+        return Asked(self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls)
 
 
 class Alerts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -225,6 +254,11 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     host: dict[str, HostName] = {}
     """By service: as which host its health page is asked, where the address there has no name."""
     changes: Changes | None = None
+
+    def __post_init__(self) -> None:
+        """Reject a health check whose address cannot be requested."""
+        for service, url in self.health.items():
+            _check_url(f"health of {service!r}", url)
 
 
 def read_settings(path: Path) -> tuple[Settings, Manifest, Rules]:

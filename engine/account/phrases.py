@@ -49,6 +49,7 @@ TOLD = {
     "data-damaged": "stored data of {} [is|was] damaged",
     "certificate-expired": "a certificate that {} needs [has|had] expired",
     "certificate-out-of-time": "a certificate that {} needs [is|was] not valid by its dates",
+    "tls-rejected": "clients [cannot|could not] establish TLS with {}",
     "license-expired": "a license of {} [has|had] expired",
     "quota-used-up": "a quota of {} [is|was] used up",
     "credential-refused": "{} [cannot|could not] log in: its password or key [is|was] refused",

@@ -16,6 +16,7 @@ from engine.agents.own_questions import gets_no_answer
 from engine.agents.repair_fit import fits
 from engine.agents.whereabouts import store_in_trouble
 from engine.cluster.fleet_manifest import Manifest
+from engine.telemetry.probe_failures import reason_in
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 from engine.vocabulary import (
     Adjust,
@@ -109,6 +110,8 @@ def _invented_template(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
         service = evidence.signal.service
         if evidence.signal.kind is SignalKind.EVENTS:
             continue  # Its orchestrator's words, which stand in no log.
+        if reason_in(evidence.template):
+            continue  # The result of a check is in no log either.
         if not evidence.template or window.manifest.spec(service) is None:
             continue
         followed = window.logs(service, 0, now_ms)

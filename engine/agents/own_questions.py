@@ -46,6 +46,11 @@ WAITED_MS = 3_000.0
 """Who got his error sooner did not wait for somebody who keeps others waiting."""
 LEAST_TIMED = 8.0
 """Answers by which it is known how long a page usually takes."""
+INTERMITTENT_MS = 60_000
+INTERMITTENT_FAILURES = 3
+"""So many failed probes within ``INTERMITTENT_MS`` are an outage even with good ones between them."""
+STEADY_AFTER = 6
+"""Good probes in a row that end intermittent failures. One round of follow-up requests provides them."""
 _SOUGHT = frozenset({IncidentStatus.OPEN, IncidentStatus.DIAGNOSED, IncidentStatus.HANDED_OVER})
 NOBODY: Mapping[str, int] = MappingProxyType({})
 
@@ -186,7 +191,9 @@ def is_kept_again(window: SlidingWindow, service: ServiceName, since_ms: int) ->
     if series is None or (series.last_ms or 0) <= since_ms:
         return False
     newest = series.newest  # Whoever has heard one answer only has heard a good one.
-    return newest is None or not window.is_own_page(link) or not newest.counts.errors
+    if newest is None or not window.is_own_page(link):
+        return True
+    return not newest.counts.errors and _intermittent(series, 0, newest.end_ms) is None
 
 
 def suffers_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
@@ -266,7 +273,13 @@ def has_seen_it_end(
 
 
 def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
-    """The newest answers after ``since_ms``, as far back as they are bad in the same way."""
+    """The newest answers after ``since_ms``, as far back as they are bad in the same way.
+
+    Intermittent failures count as one run, so that a good answer between them does not hide them.
+    """
+    intermittent = _intermittent(series, since_ms, now_ms)
+    if intermittent is not None:
+        return intermittent
     errors = late = 0
     usual_ms = series.habit.mean_of(LEAST_TIMED)
     begins_ms = asked_ms = now_ms
@@ -284,3 +297,20 @@ def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
         begins_ms = step.begin_ms
         asked_ms = max(begins_ms, step.end_ms - counts.busy_ms)
     return Answers(errors, late, begins_ms, asked_ms)
+
+
+def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> Answers | None:
+    """Return the recent failures if good answers separate them and the probe is not steady again."""
+    failures = runs = good = begins_ms = asked_ms = 0
+    for step in reversed(series.steps(now_ms - INTERMITTENT_MS, now_ms)):
+        if step.end_ms <= since_ms or good >= STEADY_AFTER:
+            break
+        if not step.counts.errors:
+            good += step.counts.requests
+            continue
+        runs += bool(good) or not failures
+        failures, good = failures + step.counts.errors, 0
+        begins_ms = step.begin_ms
+        asked_ms = max(begins_ms, step.end_ms - step.counts.busy_ms)
+    is_intermittent = runs > 1 and failures >= INTERMITTENT_FAILURES
+    return Answers(failures, 0, begins_ms, asked_ms) if is_intermittent else None

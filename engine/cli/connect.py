@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from engine.discovery.look_around import Surroundings
     from engine.orchestrators.found import Found, Looked, Promised
     from engine.orchestrators.where import Where
+    from engine.settings import Promise
 
 __all__ = ["add_arguments", "add_to", "add_where", "run", "where_of"]
 
@@ -259,7 +260,27 @@ def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]
         return found.promise, has_calls
     host = promise.host or ""
     who = promise.service or who_answers(promise.url, host, found.services)
-    return Promised(promise.url, who, host), has_calls
+    return Promised(promise.url, who, host, warning=_probe_warning(promise, found)), has_calls
+
+
+def _probe_warning(written: "Promise", found: "Surroundings") -> str:
+    """Return what is wrong with the probe in the settings, where a better one was found on this machine."""
+    from engine.cli.doctor_probe import examine_probe
+    from engine.cli.finding import Status
+    from engine.discovery.file_text import promise_text
+    from engine.discovery.site_requests import is_local
+
+    better = found.promise
+    if better is None or not written.url:
+        return ""
+    if (written.url, written.host or "") == (better.url, better.host):
+        return better.warning
+    if better.warning or not asyncio.run(is_local(written.url)):
+        return ""
+    finding = asyncio.run(examine_probe(written))
+    if finding.status is Status.OK:
+        return ""
+    return f"{finding.detail}\nThese settings reach the site:\n{promise_text(better, ()).rstrip()}"
 
 
 def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:

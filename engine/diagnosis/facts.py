@@ -30,6 +30,8 @@ SURELY_STUCK = 6
 """Questions without an answer: two on a fleet of one's own, where each counts for three; a halted process has as many."""
 UNWELL = 0.5
 MOST_UNWELL = 1.0
+TLS_FAILURE = 8.0
+"""No other service can cause it, and the requests that others no longer receive are its effect."""
 ALERTED = 5.0
 """Of an alert in another system, or a log line in plain words: enough to stand out alone, less than
 what was seen here."""
@@ -85,6 +87,8 @@ class Fact(NamedTuple):
     inside: Inside = Inside()
     stands_still: bool = False
     """Whether what it has to do waits, and only gets more."""
+    fails_tls: bool = False
+    """Whether the probe or its health check cannot establish TLS with it."""
 
     @property
     def newest_change_ms(self) -> int | None:
@@ -244,6 +248,8 @@ def _liveness(fact: Fact, trouble: Trouble, below: Sequence[Fact]) -> float:
     Many health pages ask all that the service depends on. So one that is not well says nothing of its
     own service while something ``below`` it does not live or does not answer either.
     """
+    if fact.fails_tls:
+        return TLS_FAILURE
     if any(it.gone or it.refused or it.silent for it in below):
         return GONE[min(fact.gone, len(GONE) - 1)]
     not_answering = max(fact.refused, fact.silent, trouble.unanswered)

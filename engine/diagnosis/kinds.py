@@ -54,7 +54,7 @@ def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[Faul
         if fact.gone or fact.works_on
         else max(waiting, hang, PLAINLY * fact.stands_still),
         FaultKind.BAD_DEPLOY: released if (follows and not set_anew) or stuck else IMPLAUSIBLE,
-        FaultKind.ERRORS: SHOWN if failing or fact.named_cause else 0.0,
+        FaultKind.ERRORS: SHOWN if failing or fact.named_cause or fact.fails_tls else 0.0,
         FaultKind.SLOW: SHOWN if late and not failing else 0.0,
         # A release that leaks is mended like a bad one; what it does has a name of its own.
         FaultKind.LEAK: PLAINLY if fact.running_out else IMPLAUSIBLE,

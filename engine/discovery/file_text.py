@@ -85,6 +85,8 @@ def promise_text(promise: Promised, known: Container[str]) -> str:
     """What people use, as a table of its own. Who answers there is named where the file knows him so."""
     who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
     who += f"\nhost = {toml(promise.host)}" if promise.host else ""
+    who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
+    who += "" if promise.verify_tls else "\nverify_tls = false      # only its dates are checked"
     return f"""\
 [promise]               # what people use: each agent asks for it, as one of them
 url = {toml(promise.url)}{who}

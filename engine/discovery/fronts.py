@@ -4,8 +4,7 @@ Only where a service listens by itself, or a cluster says that people reach it, 
 """
 
 import asyncio
-import socket
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum
 from http import HTTPStatus
 from itertools import product
@@ -14,18 +13,27 @@ from urllib.parse import urljoin, urlsplit
 import aiohttp
 import msgspec
 
+from engine.discovery.front_page import front_page, proxy_warning
 from engine.discovery.in_front import Front
 from engine.discovery.monitoring_tools import OF_WATCHERS, MonitoringTool, watcher_in
-from engine.orchestrators.found import Address, Found, FoundCall, Way, kind_of
+from engine.discovery.site_requests import fetch, is_catch_all
+from engine.orchestrators.found import Address, Found, FoundCall, Promised, Way, kind_of
 from engine.orchestrators.health_pages import (
     USUAL,
     Answer,
     is_page,
     is_passed_on,
-    is_same_page,
 )
+from engine.telemetry.redirects import Target
 
-__all__ = ["Front", "pages_elsewhere", "pages_of", "watchers_at", "with_own_health"]
+__all__ = [
+    "Front",
+    "pages_elsewhere",
+    "pages_of",
+    "watchers_at",
+    "with_own_health",
+    "with_proxy_warning",
+]
 
 WITHIN_S = 3.0
 PAGE_WITHIN_S = 15.0
@@ -34,9 +42,7 @@ CONNECTED_WITHIN_S = 3.0
 MOST_ELSEWHERE = 20
 """Services of a cluster that are asked where people reach them."""
 MOST_PORTS = 8
-MAX_BYTES = 64 << 10
 GOOD_BELOW = 400
-HTTP_PORT = 80
 MOST_NAMES = 2
 _REFUSES_STRANGERS = (HTTPStatus.BAD_REQUEST, HTTPStatus.MISDIRECTED_REQUEST)
 """So answers who wants to be asked by his name."""
@@ -44,7 +50,8 @@ _REFUSES_STRANGERS = (HTTPStatus.BAD_REQUEST, HTTPStatus.MISDIRECTED_REQUEST)
 
 def _session(within_s: float = WITHIN_S) -> aiohttp.ClientSession:
     timeout = aiohttp.ClientTimeout(total=within_s, sock_connect=CONNECTED_WITHIN_S)
-    return aiohttp.ClientSession(timeout=timeout)
+    # Some sites set a cookie and redirect to themselves, also when they are requested by address.
+    return aiohttp.ClientSession(timeout=timeout, cookie_jar=aiohttp.CookieJar(unsafe=True))
 
 
 async def pages_of(services: Iterable[Found]) -> dict[str, Front]:
@@ -117,42 +124,20 @@ async def _front(session: aiohttp.ClientSession, service: Found) -> Front | None
     """Where ``service`` has a page; None where it has none."""
     if service.state or kind_of(service.program)[1]:
         return None
-    for port in service.ports[:MOST_PORTS]:
-        url = f"http://127.0.0.1:{port}/"
-        plain = await _asked(session, url)
-        if plain is None:
-            continue
-        for name in service.sites:
-            # Whoever comes without a name gets another page, or none.
-            page = await _asked(session, url, name)
-            named = f"http://{name}:{port}/".replace(":80/", "/")
-            if page is None or page.status >= GOOD_BELOW or is_same_page(page, plain):
-                continue
-            if (where := await _where(named)) is Where.HERE or (where and port == HTTP_PORT):
-                led = await _led(session, named, page, service.sites)
-                return Front(led, is_for_people=page.is_for_people)
-            return Front(url, name, page.is_for_people)
-        if plain.status < GOOD_BELOW:
-            led = await _led(session, url, plain, service.sites)
-            return Front(led, is_for_people=plain.is_for_people)
-    return None
+    return await front_page(session, service)
 
 
-async def _led(
-    session: aiohttp.ClientSession, url: str, answer: Answer, sites: Container[str]
-) -> str:
-    """``url``, or the address that it sends people to, where that is of the same service or machine.
-
-    A proxy may send everybody to https by itself, whatever is broken behind it.
-    """
-    # Only its front: what stands behind may be somebody's session.
-    target = urljoin(urljoin(url, answer.leads_to), "/")
-    if urlsplit(target)[:2] == urlsplit(url)[:2] or "@" in target:
-        return url
-    if await _where(target) is not Where.HERE:
-        return target if (urlsplit(target).hostname or "") in sites else url
-    there = await _asked(session, target)
-    return target if there is not None and there.status < GOOD_BELOW else url
+async def with_proxy_warning(
+    promise: Promised, page: Front, services: Iterable[Found], calls: Iterable[FoundCall]
+) -> Promised:
+    """Return ``promise`` with a warning if a proxy answers its ``page`` without the application."""
+    by_name = {it.name: it for it in services}
+    callees = [by_name[it.callee] for it in calls if it.caller == promise.service]
+    backends = [it for it in callees if not kind_of(it.program)[1]]
+    async with _session() as session:
+        proxy = by_name[promise.service]
+        warning = promise.warning or await proxy_warning(session, page, proxy, backends)
+    return msgspec.structs.replace(promise, warning=warning)
 
 
 async def with_own_health(
@@ -185,13 +170,13 @@ async def _by_name(
     if service.state or kind_of(service.program)[1] or not names:
         return service
     for port in service.ports[:MOST_PORTS]:
-        url = f"http://127.0.0.1:{port}"
+        url = f"http://{service.address_of(port)}"
         plain = await _asked(session, f"{url}{USUAL[0]}")
         if plain is None or plain.status not in _REFUSES_STRANGERS:
             continue
         for name, path in product(names, USUAL):
             page = await _asked(session, f"{url}{path}", name)
-            if page is not None and page.status == HTTPStatus.OK:
+            if await _is_health_page(session, Target(f"{url}{path}", name), page):
                 return msgspec.structs.replace(service, health=f"{url}{path}", host=name)
     return service
 
@@ -202,11 +187,11 @@ async def _own(session: aiohttp.ClientSession, service: Found, behind: list[Foun
     if not service.health or service.health in service.pages or not web:
         return service
     url = urlsplit(service.health)
-    others = [f"http://127.0.0.1:{port}" for it in web for port in it.ports][:MOST_PORTS]
+    others = [f"http://{it.address_of(port)}" for it in web for port in it.ports][:MOST_PORTS]
     for path in USUAL[USUAL.index(url.path) :]:
         page = f"{url.scheme}://{url.netloc}{path}"
         mine = await _asked(session, page)
-        if mine is None or mine.status != HTTPStatus.OK:
+        if mine is None or not await _is_health_page(session, Target(page), mine):
             continue
         theirs = await asyncio.gather(*(_asked(session, f"{it}{path}") for it in others))
         if not any(it is not None and is_passed_on(service.program, mine, it) for it in theirs):
@@ -216,17 +201,16 @@ async def _own(session: aiohttp.ClientSession, service: Found, behind: list[Foun
 
 async def _asked(session: aiohttp.ClientSession, url: str, host: str = "") -> Answer | None:
     """What ``url`` answers, to somebody who came for ``host``; None where nobody speaks HTTP."""
-    headers = {"Host": host} if host else {}
-    try:
-        async with session.get(url, allow_redirects=False, headers=headers) as answer:
-            body = b""
-            while len(body) < MAX_BYTES and (more := await answer.content.read(MAX_BYTES)):
-                body += more
-            told = answer.headers
-            named = told.get("Location", ""), told.get("Server", "")
-            return Answer(answer.status, *named, body, answer.content_type)
-    except (aiohttp.ClientError, TimeoutError, OSError, ValueError):
-        return None
+    return await fetch(session, Target(url, host))
+
+
+async def _is_health_page(
+    session: aiohttp.ClientSession, target: Target, page: Answer | None
+) -> bool:
+    """Check whether ``page`` is a good answer, and not the HTML that every path returns."""
+    if page is None or page.status != HTTPStatus.OK:
+        return False
+    return page.kind != "text/html" or not await is_catch_all(session, target, page)
 
 
 class Where(Enum):
@@ -234,21 +218,3 @@ class Where(Enum):
 
     HERE = "here"
     ELSEWHERE = "elsewhere"
-
-
-async def _where(url: str) -> Where | None:
-    """Whether ``url`` leads to this machine, since nobody else's is asked; None for an unknown name."""
-    parts = urlsplit(url)
-    try:
-        loop = asyncio.get_running_loop()
-        found = await loop.getaddrinfo(parts.hostname, 0, type=socket.SOCK_STREAM)
-    except (OSError, ValueError):
-        return None
-    try:
-        for family, kind, _, _, address in found:
-            with socket.socket(family, kind) as tried:
-                # Only an address of this machine can be taken.
-                tried.bind(address)
-    except OSError:
-        return Where.ELSEWHERE
-    return Where.HERE

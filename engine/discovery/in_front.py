@@ -10,6 +10,7 @@ from engine.cluster.entrance import entrances
 from engine.discovery.calls import listens_at
 from engine.discovery.monitoring_tools import is_watcher
 from engine.orchestrators.found import Found, FoundCall, Promised, Way
+from engine.orchestrators.health_pages import Answer
 from engine.orchestrators.kubernetes.listed import is_near
 
 __all__ = ["Front", "people_use", "seen_within", "who_answers"]
@@ -30,6 +31,11 @@ class Front(NamedTuple):
     """Whether it answered whoever asks from this machine."""
     within: str = ""
     """Its address for whoever runs in the same cluster."""
+    ca_file: str = ""
+    verify_tls: bool = True
+    warning: str = ""
+    answer: Answer | None = None
+    """The page itself, for a service on this machine."""
 
 
 def people_use(
@@ -61,7 +67,12 @@ def people_use(
         return None
     name = min(first, key=lambda it: _rank(pages[it]))
     page = pages[name]
-    return Promised(page.url, name, page.host, page.is_for_people, page.is_reached, page.within)
+    return Promised(
+        *(page.url, name, page.host, page.is_for_people, page.is_reached, page.within),
+        ca_file=page.ca_file,
+        verify_tls=page.verify_tls,
+        warning=page.warning,
+    )
 
 
 def who_answers(url: str, host: str, services: Iterable[Found]) -> str:

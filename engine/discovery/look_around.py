@@ -11,6 +11,7 @@ from engine.discovery.abilities import with_objection
 from engine.discovery.calls import calls
 from engine.discovery.from_prometheus import Metrics
 from engine.discovery.in_front import people_use
+from engine.discovery.listeners import with_listeners
 from engine.discovery.own_names import with_own_names
 from engine.discovery.processes import Connections, metrics_addresses, with_processes
 from engine.fleet_in_settings import internal_name
@@ -51,7 +52,7 @@ async def look_around(where: Where, tell: Callable[[Looked], None]) -> Surroundi
     services = await asyncio.to_thread(
         lambda: tuple(with_own_names([with_objection(with_processes(it)) for it in services]))
     )
-    services, seen = await _watched(services)
+    services, seen = await _watched(await with_listeners(services))
     known, metrics = calls(services, seen), Metrics(where.prometheus)
     asks = "prometheus" in where.tools
     services, pages, watchers = await _asked(services, known, metrics_addresses() if asks else ())
@@ -60,6 +61,10 @@ async def look_around(where: Where, tell: Callable[[Looked], None]) -> Surroundi
         for looked in told:
             tell(looked)
     promise = people_use(services, known, pages, watchers.keys())
+    if promise is not None:
+        from engine.discovery.fronts import with_proxy_warning
+
+        promise = await with_proxy_warning(promise, pages[promise.service], services, known)
     services = await _with_open_ports(services)
     return Surroundings(services, known, metrics, promise)
 

@@ -17,7 +17,7 @@ __all__ = ["with_open_ports"]
 
 
 async def with_open_ports(services: Iterable[Found]) -> tuple[Found, ...]:
-    """``services``, where each database has the port on loopback that took a connection."""
+    """``services``, where each database has the local port that took a connection."""
     return tuple(await asyncio.gather(*map(_with_port, services)))
 
 
@@ -27,7 +27,7 @@ async def _with_port(service: Found) -> Found:
     if is_asked or not kind_of(service.program)[1] or not shares_our_network(service.pid):
         return service
     for port in service.ports:
-        address = f"127.0.0.1:{port}"
+        address = service.address_of(port)
         try:
             if await accepts(address):
                 return msgspec.structs.replace(service, health=f"{TCP}{address}")

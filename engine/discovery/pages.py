@@ -5,15 +5,18 @@ Only where a service listens by itself, and only by GET: no address is guessed, 
 
 import asyncio
 from collections.abc import Iterable
+from http import HTTPStatus
 from typing import Any
 
 import aiohttp
 import msgspec
 
 from engine.discovery.from_prometheus import Metrics, metrics_of, that_count_calls
+from engine.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.orchestrators.found import Found, Looked, counted, kind_of
 from engine.orchestrators.health_pages import USUAL
 from engine.printed import json_in
+from engine.telemetry.redirects import Target
 from engine.whole_answer import up_to
 
 __all__ = ["look_at_any_prometheus", "look_at_prometheus", "with_health"]
@@ -34,17 +37,23 @@ async def with_health(services: tuple[Found, ...]) -> tuple[Found, ...]:
 async def _with_page(session: aiohttp.ClientSession, service: Found) -> Found:
     if service.state or kind_of(service.program)[1]:
         return service
-    usual = [f"http://127.0.0.1:{port}{path}" for port in service.ports for path in USUAL]
+    usual = [f"http://{service.address_of(port)}{path}" for port in service.ports for path in USUAL]
+    fallback = ""
     for url in (*service.pages, *(usual if len(service.ports) <= MOST_PORTS else ())):
         try:
-            async with session.get(url, allow_redirects=False) as answer:
-                if answer.status == 200:
-                    return msgspec.structs.replace(service, health=url)
+            page = await fetch_or_raise(session, Target(url))
         except TimeoutError:
             break  # Who is as slow as that has enough to do, and finishes what nobody awaits any more.
         except (aiohttp.ClientError, OSError, ValueError):
             continue
-    return service
+        if page.status != HTTPStatus.OK:
+            continue
+        if url in service.pages or not await is_catch_all(session, Target(url), page):
+            return msgspec.structs.replace(service, health=url)
+        if page.kind != "text/html":
+            # Unlike an index.html, this is computed: it shows at least that the service answers.
+            fallback = fallback or url
+    return msgspec.structs.replace(service, health=fallback or service.health)
 
 
 async def look_at_any_prometheus(

@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from engine.discovery.abilities import binding_of
-from engine.discovery.settings_files import lines_of, sites_in
-from engine.discovery.sockets import Socket, read
+from engine.discovery.settings_files import certificates_in, lines_of, sites_in
+from engine.discovery.sockets import Socket, outgoing, read
 from engine.discovery.written_logs import Written, chosen, is_json
 from engine.orchestrators.bound import Bound
 from engine.orchestrators.found import Found, Told
@@ -21,6 +21,7 @@ from engine.orchestrators.own_names import names_in
 
 __all__ = [
     "Connections",
+    "listening_addresses",
     "metrics_addresses",
     "shares_our_network",
     "taken_ports",
@@ -58,6 +59,7 @@ def with_processes(service: Found, proc: Path = PROC) -> Found:
         program=" ".join([service.program, *programs]),
         told=Told(texts, settings, of_process=True).without(inherited),
         sites=sites_in(settings),
+        certificates=certificates_in(settings),
         aliases=service.aliases or names_in(texts),
     )
 
@@ -198,6 +200,19 @@ def shares_our_network(pid: int) -> bool:
     return bool(pid) and _network(pid) == _network(os.getpid())
 
 
+def listening_addresses(service: Found) -> dict[int, list[str]]:
+    """Return, by port, the addresses of this machine on which ``service`` listens.
+
+    The published port of a container is held by a process of its runtime, so any listener on it counts.
+    """
+    listeners = [it for it in _sockets(os.getpid()) if it.listens and it.port in service.ports]
+    held = _held(_family(service.pid)) if service.pid else set[int]()
+    found: dict[int, list[str]] = {}
+    for it in [it for it in listeners if it.inode in held] or listeners:
+        found.setdefault(it.port, []).append(it.address)
+    return found
+
+
 class Connections:
     """Who was connected to whom, over as many looks as are taken."""
 
@@ -221,7 +236,7 @@ class Connections:
         for service in self._here:
             network = _network(service.pid)
             if network not in tables:
-                tables[network] = [it for it in _sockets(service.pid) if not it.listens]
+                tables[network] = outgoing(_sockets(service.pid))
             held = _held(_family(service.pid))
             for socket in tables[network]:
                 callee = self._callee(network, socket) if socket.inode in held else None

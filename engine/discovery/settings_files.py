@@ -1,14 +1,14 @@
 """The settings files of a program, as far as its arguments or its usual place name them: they are read only.
 
 Passwords are in them too. So their lines go where those of an environment go, and nowhere else; only the
-names of web sites may be told.
+names of web sites and the paths of their certificates may be told.
 """
 
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-__all__ = ["lines_of", "sites_in"]
+__all__ = ["certificates_in", "is_host_name", "lines_of", "sites_in"]
 
 MOST_FILES = 200
 MAX_BYTES = 256 << 10
@@ -19,6 +19,10 @@ _FILE = re.compile(
 _INCLUDE = re.compile(r"(?:^|[\s;{])include\w*\s+['\"]?([^\s;'\"]+)", re.IGNORECASE)
 """nginx, Apache and Redis have the same word for it."""
 _SITE = re.compile(r"(?:^|[\s;{])(?:server_name|ServerName|ServerAlias)\s+([^;#]+)")
+_CERTIFICATE = re.compile(
+    r"(?:^|[\s;{])(?:ssl_certificate|SSLCertificateFile|crt|tls)\s+['\"]?(/[^\s;'\"]+)"
+)
+"""The directives of nginx, Apache, HAProxy and Caddy."""
 _HOST = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)*", re.IGNORECASE)
 
 
@@ -63,4 +67,16 @@ def _read(file: Path) -> Iterator[str]:
 def sites_in(lines: Iterable[str]) -> tuple[str, ...]:
     """The hosts as which a web server answers, where its settings spell them out."""
     found = (it for line in lines for named in _SITE.findall(line) for it in named.split())
-    return tuple(dict.fromkeys(filter(_HOST.fullmatch, found)))[:MOST_SITES]
+    return tuple(dict.fromkeys(filter(is_host_name, found)))[:MOST_SITES]
+
+
+def is_host_name(text: str) -> bool:
+    """Check whether ``text`` is one host name, and not a wildcard or a pattern."""
+    return _HOST.fullmatch(text) is not None
+
+
+def certificates_in(lines: Iterable[str]) -> tuple[str, ...]:
+    """Return the paths of the certificates that a web server's settings name."""
+    return tuple(dict.fromkeys(it for line in lines for it in _CERTIFICATE.findall(line)))[
+        :MOST_SITES
+    ]

@@ -1,12 +1,13 @@
 """Connections of this machine, as ``/proc/net/tcp`` lists them (pure)."""
 
 import ipaddress
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-__all__ = ["Socket", "read"]
+__all__ = ["Socket", "connect_addresses", "outgoing", "read"]
 
 ESTABLISHED, LISTENS = "01", "0A"
+_ANY = ("0.0.0.0", "::")  # noqa: S104 -- compared, not bound
 
 
 class Socket(NamedTuple):
@@ -31,6 +32,27 @@ def read(table: str) -> Iterator[Socket]:
         (address, port), (peer, peer_port) = _end(fields[1]), _end(fields[2])
         listens = fields[3] == LISTENS
         yield Socket(int(fields[9]), address, port, listens, "" if listens else peer, peer_port)
+
+
+def outgoing(sockets: Iterable[Socket]) -> list[Socket]:
+    """Return the connections of one network that were opened from it, without those that a listener accepted."""
+    known = list(sockets)
+    listeners = {(it.address, it.port) for it in known if it.listens}
+    return [
+        it
+        for it in known
+        if listeners.isdisjoint((address, it.port) for address in (it.address, *_ANY))
+    ]
+
+
+def connect_addresses(bound: Collection[str]) -> tuple[str, ...]:
+    """Return the addresses to try for a port whose listeners are ``bound`` to these, the best first."""
+    usable = [it for it in bound if not ipaddress.ip_address(it).is_link_local]
+    if not usable or _ANY[0] in usable or "127.0.0.1" in usable:
+        return ("127.0.0.1",)
+    if _ANY[1] in usable:
+        return "127.0.0.1", "::1"  # The table does not show whether the socket also accepts IPv4.
+    return (min(usable, key=lambda it: (not ipaddress.ip_address(it).is_loopback, ":" in it, it)),)
 
 
 def _end(text: str) -> tuple[str, int]:

@@ -76,6 +76,21 @@ def calls_lines(calls: Iterable[FoundCall], services: Sequence[Found] = ()) -> I
 
 def promise_lines(promise: Promised | None) -> Iterator[str]:
     """What people use, or what to do where that is not known."""
+    yield from _address_lines(promise)
+    if promise is None:
+        return
+    if promise.ca_file:
+        yield f"its certificate is verified with the private certificate authority in {promise.ca_file}"
+    if not promise.verify_tls:
+        yield (
+            "its certificate cannot be verified on this machine, so only its dates are checked. "
+            "To verify it, replace verify_tls with ca_file in [promise]."
+        )
+    if promise.warning:
+        yield f"warning: {promise.warning}"
+
+
+def _address_lines(promise: Promised | None) -> Iterator[str]:
     if promise is None:
         yield "no address that people use was found: write it into [promise], or hangs may go unseen"
         return

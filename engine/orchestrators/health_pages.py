@@ -3,7 +3,7 @@
 import re
 from typing import NamedTuple
 
-__all__ = ["USUAL", "Answer", "is_page", "is_passed_on", "is_same_page"]
+__all__ = ["USUAL", "Answer", "is_page", "is_passed_on", "is_proxy", "is_same_page"]
 
 USUAL = ("/healthz", "/health", "/readyz", "/actuator/health", "/ping", "/status")
 """What is tried where nobody has written down a page, in this order."""
@@ -33,6 +33,8 @@ class Answer(NamedTuple):
     body: bytes = b""
     kind: str = ""
     """Its media type, as the service names it."""
+    is_file: bool = False
+    """Whether its headers are those of a static file."""
 
     @property
     def is_for_people(self) -> bool:
@@ -52,6 +54,7 @@ def is_same_page(one: Answer, other: Answer) -> bool:
 _TITLE = re.compile(rb"<title[^>]*>([^<]*)", re.IGNORECASE)
 _PROXIES = {
     "nginx",
+    "openresty",
     "apache",
     "httpd",
     "haproxy",
@@ -71,8 +74,12 @@ def is_passed_on(program: str, mine: Answer, behind: Answer) -> bool:
     then neither is a proxy, and the same server signs both.
     """
     same = behind.status == mine.status and _unnumbered(behind) == _unnumbered(mine)
-    is_proxy = bool(_PROXIES & set(re.split(r"[^a-z]+", program.lower())))
-    return same and (is_proxy or behind.server != mine.server)
+    return same and (is_proxy(program) or behind.server != mine.server)
+
+
+def is_proxy(program: str) -> bool:
+    """Check whether ``program`` is a web server or a proxy that usually stands in front of an application."""
+    return not _PROXIES.isdisjoint(re.split(r"[^a-z]+", program.lower()))
 
 
 def _unnumbered(answer: Answer) -> bytes:

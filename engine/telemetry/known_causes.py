@@ -83,6 +83,11 @@ CAUSES: Mapping[str, Cause] = {
     "certificate-out-of-time": Cause(
         "a certificate is not valid at this time", "compare its dates with the machine's clock"
     ),
+    "tls-rejected": Cause(
+        "clients cannot establish TLS with it",
+        "check its certificate's host names and chain, and its TLS settings",
+        may_come_with_release=True,
+    ),
     "license-expired": Cause("a license has expired", "renew the license"),
     "quota-used-up": Cause("a quota is used up", "raise the quota, or pay the account's bill"),
     "credential-refused": Cause(

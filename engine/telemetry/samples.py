@@ -65,7 +65,7 @@ class HealthAnswer(StrEnum):
     WELL = "well"
     """200."""
     UNWELL = "unwell"
-    """Another status."""
+    """The service responded, but with an error status, a report that it is down, or a TLS failure."""
     REFUSED = "refused"
     """Nobody accepts the connection."""
     SILENT = "silent"
@@ -90,6 +90,8 @@ class LinkSeen(msgspec.Struct, frozen=True, gc=False):
     answered_bytes: int = 0
     lag_ms: int = 0
     """How much earlier than ``at_ms`` this was so: telemetry that is sent in batches comes late."""
+    reason: str = ""
+    """Why the probe's latest request failed, as ``engine.telemetry.probe_failures`` names it."""
 
 
 class ServiceSeen(msgspec.Struct, frozen=True, gc=False):
@@ -113,6 +115,8 @@ class HealthSeen(msgspec.Struct, frozen=True, gc=False):
     answer: HealthAnswer
     took_ms: int = 0
     """How long the answer was awaited; 0 where nobody says."""
+    reason: str = ""
+    """Why the check failed, as ``engine.telemetry.probe_failures`` names it."""
 
 
 class StatusSeen(msgspec.Struct, frozen=True):

@@ -8,7 +8,11 @@ three seconds asks once more before he says so. From then on, or once an inciden
 used: the others ask soon, and one bad answer of their own is enough. The process that only shows how things are
 then asks every 24 seconds, and every 12 whether users are served.
 
-As turns are never shorter than two fifths of the patience, no more than three requests are open at once.
+One good retry does not clear a failed probe: behind a load balancer it may have reached another replica. After a
+short run of failures an agent sends a few follow-up requests to the page of users, and reports every result.
+
+As turns are never shorter than two fifths of the patience, the agents have no more than three requests open while
+the site does not answer. The engine adds one when an incident begins. Follow-up requests start only after a good answer.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -18,6 +22,7 @@ from zlib import crc32
 
 import msgspec
 
+from engine.telemetry.probe_failures import TIMEOUT
 from engine.telemetry.samples import HealthAnswer
 
 __all__ = ["Ask", "Drop", "Heard", "Place", "Told", "Visits", "address_of", "all_asked_ms"]
@@ -41,6 +46,14 @@ MISSED_MS = 1_000
 """Who comes so much too late to his turn leaves it out: the next one's may have begun."""
 STOOD_STILL_MS = 1_000
 """Between two looks at the clock; whoever slept through more of it did not wait meanwhile."""
+FOLLOW_UPS = 6
+"""Requests after a failure and a good retry. If half of all requests fail, two of them fail in 9 cases of 10."""
+FOLLOW_UP_EVERY_MS = 750
+ENOUGH_FAILURES = 2
+"""Follow-up requests end after so many have failed."""
+MAX_OPEN_FOLLOW_UPS = 3
+SHORT_RUN = 3
+"""A good answer after more failed visits in a row is the end of an outage, and gets no follow-up requests."""
 _PORTS = {"http": 80, "https": 443}
 
 
@@ -58,6 +71,8 @@ class Heard(msgspec.Struct, frozen=True):
     took_ms: int
     ago_ms: int = 0
     """How long before it was told."""
+    reason: str = ""
+    """Why the request failed, as ``engine.telemetry.probe_failures`` names it."""
 
 
 class Ask(msgspec.Struct, frozen=True):
@@ -99,6 +114,16 @@ class _Visit(msgspec.Struct):
     """What was no good answer, and when it came."""
 
 
+class _FollowUp(msgspec.Struct):
+    """The requests that tell a single failure from intermittent ones."""
+
+    next_ms: int
+    overdue: int = 0
+    """The number of the request that the good retry overtook. It still has its time to answer."""
+    left: int = FOLLOW_UPS
+    failures: int = 0
+
+
 class Visits:
     """What one process asks at one address."""
 
@@ -127,6 +152,10 @@ class Visits:
         self._bad: dict[str, int] = {}
         """How often on end."""
         self._visit: _Visit | None = None
+        self._follow_up: _FollowUp | None = None
+        """Set while the visit consists of follow-up requests."""
+        self._users_page = first if of_users else None
+        self._was_in_question = False
         self._turns = 0
         """That this process has used; an agent, since something is wrong."""
         self._numbers = 0
@@ -142,26 +171,89 @@ class Visits:
         self._sleep_through(now_ms)
         effects = list(self._wait(now_ms, in_question=bool(in_question)))
         question = self._due(wall_ms, in_question)
+        is_in_question = self._users_page in in_question
+        if self._only_looks and is_in_question and not self._was_in_question:
+            question = self._users_page  # The first notification should have the probe's reason.
+        self._was_in_question = is_in_question
         if question is not None and self._visit is None:
             asks_again = not (self._only_looks or in_question or self._is_close)
             self._visit = _Visit(question, now_ms, asks_again, [], [])
             effects.append(self._ask(self._visit, now_ms))
         return effects
 
-    def answered(self, number: int, answer: HealthAnswer, now_ms: int) -> list[Effect]:
+    def answered(
+        self, number: int, answer: HealthAnswer, now_ms: int, reason: str = ""
+    ) -> list[Effect]:
         """What follows from the answer to a request; nothing where nobody waits for it any more."""
         visit = self._visit
         request = next((it for it in visit.open if it.number == number), None) if visit else None
         if visit is None or request is None:
             return []
         visit.open.remove(request)
+        heard = Heard(answer, now_ms - request.began_ms, reason=reason)
+        if self._follow_up is not None:
+            return self._follow_up_result(self._follow_up, visit, number, heard, now_ms)
         if answer is not HealthAnswer.WELL:
-            visit.heard.append((now_ms, Heard(answer, now_ms - request.began_ms)))
+            visit.heard.append((now_ms, heard))
             return self._end(visit, now_ms) if len(visit.heard) > 1 and not visit.open else []
         # Whoever asked again because nothing came has waited since he asked first.
         began_ms = min([request.began_ms, *(it.began_ms for it in visit.open)])
         visit.heard.append((now_ms, Heard(answer, now_ms - began_ms)))
-        return [*(Drop(it.number) for it in visit.open), *self._end(visit, now_ms)]
+        overtaken = [it for it in visit.open if it.number < number]
+        follows_up = self._needs_follow_up(visit, is_overtaken=bool(overtaken))
+        kept = overtaken if follows_up else []
+        effects = [
+            *(Drop(it.number) for it in visit.open if it not in kept),
+            *self._end(visit, now_ms),
+        ]
+        if follows_up:
+            self._visit = _Visit(visit.question, now_ms, may_ask_again=False, open=kept, heard=[])
+            self._follow_up = _FollowUp(now_ms + FOLLOW_UP_EVERY_MS, kept[0].number if kept else 0)
+        return effects
+
+    # --- follow-up requests ---------------------------------------------------------------------
+
+    def _needs_follow_up(self, visit: _Visit, *, is_overtaken: bool) -> bool:
+        """Check whether the good answer that ends ``visit`` comes after a short run of failures."""
+        question = visit.question
+        if self._only_looks or question != self._users_page or question not in self._well:
+            return False
+        failed_visits = self._bad.get(question, 0)
+        has_failed = is_overtaken or len(visit.heard) > 1 or failed_visits > 0
+        return has_failed and failed_visits <= SHORT_RUN
+
+    def _follow_up_result(
+        self, follow_up: _FollowUp, visit: _Visit, number: int, heard: Heard, now_ms: int
+    ) -> list[Effect]:
+        """Record one result, and end the visit if it was the last one needed."""
+        is_good, is_overdue = heard.answer is HealthAnswer.WELL, number == follow_up.overdue
+        if not (is_good and is_overdue):  # The retry has already reported that wait.
+            visit.heard.append((now_ms, heard))
+        follow_up.failures += not is_good and not is_overdue
+        if follow_up.failures < ENOUGH_FAILURES and (follow_up.left or visit.open):
+            return []
+        self._follow_up = None
+        effects = [*(Drop(it.number) for it in visit.open), *self._end(visit, now_ms)]
+        if follow_up.failures:
+            self._ill.add(visit.question)
+            self._bad[visit.question] = 1
+        return effects
+
+    def _continue_follow_up(
+        self, follow_up: _FollowUp, visit: _Visit, now_ms: int
+    ) -> Iterator[Effect]:
+        for request in list(visit.open):
+            waited_ms = now_ms - request.began_ms
+            if waited_ms >= PATIENCE_MS and self._follow_up is not None:
+                visit.open.remove(request)
+                yield Drop(request.number)
+                heard = Heard(HealthAnswer.SILENT, waited_ms, reason=TIMEOUT)
+                yield from self._follow_up_result(follow_up, visit, request.number, heard, now_ms)
+        is_due = follow_up.left and now_ms >= follow_up.next_ms
+        if self._follow_up is not None and is_due and len(visit.open) < MAX_OPEN_FOLLOW_UPS:
+            follow_up.left -= 1
+            follow_up.next_ms = now_ms + FOLLOW_UP_EVERY_MS
+            yield self._ask(visit, now_ms)
 
     # --- whose turn it is -----------------------------------------------------------------------
 
@@ -227,6 +319,9 @@ class Visits:
         visit = self._visit
         if visit is None:
             return
+        if self._follow_up is not None:
+            yield from self._continue_follow_up(self._follow_up, visit, now_ms)
+            return
         if in_question:
             visit.may_ask_again = False  # Somebody else has: one bad answer is enough.
         for request in list(visit.open):
@@ -234,7 +329,7 @@ class Visits:
             is_second = request.began_ms > visit.began_ms
             if waited_ms >= (AGAIN_MS if is_second else PATIENCE_MS):
                 visit.open.remove(request)
-                visit.heard.append((now_ms, Heard(HealthAnswer.SILENT, waited_ms)))
+                visit.heard.append((now_ms, Heard(HealthAnswer.SILENT, waited_ms, reason=TIMEOUT)))
                 yield Drop(request.number)
         if visit.may_ask_again and now_ms - visit.began_ms >= AGAIN_MS:
             visit.may_ask_again = False

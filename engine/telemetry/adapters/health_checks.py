@@ -14,6 +14,7 @@ import structlog
 from engine.answered_before import AnsweredBefore
 from engine.clock import Clock
 from engine.telemetry.adapters.health_probe import (
+    REDIRECTED,
     TCP,
     InTurn,
     Question,
@@ -94,7 +95,7 @@ class HealthQuestions:
 
     async def _ask(self, session: aiohttp.ClientSession, service: str, url: str) -> None:
         said = await answer_of(session, url, self._hosts.get(service, ""))
-        self._hear(service, (Heard(said.answer, 0),), said)
+        self._hear(service, (Heard(said.answer, 0, reason=said.reason),), said)
 
     def _hear(self, service: str, heard: tuple[Heard, ...], said: Said) -> None:
         now_ms = self._clock.unix_ms()
@@ -104,17 +105,18 @@ class HealthQuestions:
             self._doubt(service, said, now_ms)
             return
         self._sources[service].spoke(now_ms)
+        if said.warning:
+            self._sources[service].fail(said.warning)
         for it in heard:
-            self._see(HealthSeen(now_ms - it.ago_ms, service, it.answer))
+            self._see(HealthSeen(now_ms - it.ago_ms, service, it.answer, reason=it.reason))
 
     def _doubt(self, service: str, said: Said, now_ms: int) -> None:
         url = self._urls[service]
         self._never_well[service] = self._never_well.get(service, 0) + 1
-        why = (
-            NEVER[said.answer] if said.status or not said.why else said.why.removeprefix(f"{url}: ")
-        )
+        is_general = said.status >= REDIRECTED or not said.why
+        why = NEVER[said.answer] if is_general else said.why.removeprefix(f"{url}: ")
         self._sources[service].fail(f"{url} has never answered well since we ask: {why}")
         if self._never_well[service] == UNTIL_TOLD:
             log.warning("health_never_well", service=service, url=url, answer=str(said.answer))
-        if not 0 < said.status < SERVER_FAILS:
+        if not REDIRECTED <= said.status < SERVER_FAILS:
             self._see(Missed(now_ms, unanswered(service)))

@@ -8,16 +8,36 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from http import HTTPStatus
+from http.cookies import CookieError
+from itertools import islice
+from urllib.parse import urlsplit
 
 import aiohttp
 import msgspec
 
 from engine.clock import Clock
+from engine.host_names import is_address
+from engine.telemetry import probe_failures
+from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
+from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
+from engine.telemetry.health_body import MAX_BODY_BYTES, may_report_health, reports_down
 from engine.telemetry.known_causes import cause_in
+from engine.telemetry.redirects import MAX_REDIRECTS, Target, redirect_target, shown_url
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.turns import Ask, Drop, Effect, Heard, Place, Told, Visits, address_of
 
-__all__ = ["TCP", "WITHIN_S", "InTurn", "Question", "Said", "accepts", "answer_of", "asked_about"]
+__all__ = [
+    "TCP",
+    "WITHIN_S",
+    "InTurn",
+    "Question",
+    "Said",
+    "accepts",
+    "answer_of",
+    "asked_about",
+    "probe",
+]
 
 LOOK_EVERY_S = 0.25
 WITHIN_S = 1.9
@@ -29,6 +49,9 @@ FULL = "connections-used-up"
 TCP = "tcp://"
 REDIRECTED = 400
 """Everything below this status is a good answer."""
+BODY_TIMEOUT_S = 1.0
+"""A health report arrives with its headers. A body that takes longer is a stream, and is not judged."""
+MAX_COOKIES = 32
 
 
 class Said(msgspec.Struct, frozen=True):
@@ -39,6 +62,12 @@ class Said(msgspec.Struct, frozen=True):
     """What speaks against it."""
     status: int = 0
     """Of a page; 0 where there was none."""
+    reason: str = ""
+    """Why the request failed, as ``engine.telemetry.probe_failures`` names it."""
+    redirected_to: str = ""
+    """The last URL requested, without its query, if redirects were followed."""
+    warning: str = ""
+    """Why a good answer proves less than it should, with the fix."""
 
 
 Hear = Callable[[tuple[Heard, ...], Said], None]
@@ -49,7 +78,13 @@ class Question:
     """One URL, and who wants to know what it answers."""
 
     def __init__(
-        self, url: str, about: Collection[str], hear: Hear, host: str = "", promise: str = ""
+        self,
+        url: str,
+        about: Collection[str],
+        hear: Hear,
+        host: str = "",
+        promise: str = "",
+        trust: Trust = SYSTEM,
     ) -> None:
         """``about`` names the services of which it tells; it is asked as ``host`` where that is no part of ``url``.
 
@@ -60,6 +95,7 @@ class Question:
         self.about = frozenset(about)
         self.hear = hear
         self.promise = promise
+        self.trust = trust
 
 
 class InTurn:
@@ -90,9 +126,11 @@ class InTurn:
         """Ask until cancelled."""
         # A connection of its own for each request: as many are open as are asked, and a port has to take them.
         connector = aiohttp.TCPConnector(force_close=True)
+        # A load balancer's cookie would tie this process to one replica.
+        jar = aiohttp.DummyCookieJar()
         timeout = aiohttp.ClientTimeout(total=None)
         async with (
-            aiohttp.ClientSession(connector=connector, timeout=timeout) as session,
+            aiohttp.ClientSession(connector=connector, timeout=timeout, cookie_jar=jar) as session,
             asyncio.TaskGroup() as tasks,
         ):
             while True:
@@ -133,9 +171,11 @@ class InTurn:
         session: aiohttp.ClientSession,
         tasks: asyncio.TaskGroup,
     ) -> None:
-        address.said = await answer_of(session, url, address.questions[url][0].host)
+        question = address.questions[url][0]
+        ask = probe if question.promise else answer_of
+        said = address.said = await ask(session, url, question.host, question.trust)
         del address.open[number]
-        effects = address.visits.answered(number, address.said.answer, self._now_ms())
+        effects = address.visits.answered(number, said.answer, self._now_ms(), said.reason)
         self._carry_out(effects, address, session, tasks)
 
 
@@ -168,7 +208,11 @@ def asked_about(questions: Mapping[str, Sequence[Question]], names: Collection[s
 def _newest(said: Said, heard: Heard, url: str) -> Said:
     """In words, what was heard last; nobody said anything where nobody answered."""
     is_silent = heard.answer is HealthAnswer.SILENT
-    return Said(heard.answer, f"{url}: no answer in time") if is_silent else said
+    return _timed_out(url) if is_silent else said
+
+
+def _timed_out(url: str) -> Said:
+    return Said(HealthAnswer.SILENT, f"{url}: no answer in time", reason=probe_failures.TIMEOUT)
 
 
 def _is_port(url: str) -> bool:
@@ -179,7 +223,7 @@ def _tell_of_port(hear: Hear, heard: tuple[Heard, ...], said: Said) -> None:
     """Say of a port what the answers to a page mean for it; silence may be that of the page alone."""
     refused = HealthAnswer.REFUSED
     answers = tuple(
-        it if it.answer is refused else msgspec.structs.replace(it, answer=HealthAnswer.WELL)
+        it if it.answer is refused else Heard(HealthAnswer.WELL, it.took_ms, it.ago_ms)
         for it in heard
         if it.answer is not HealthAnswer.SILENT
     )
@@ -206,22 +250,87 @@ async def accepts(address: str) -> bool:
     return cause_in(greeting.decode(errors="replace")) != FULL
 
 
-async def answer_of(session: aiohttp.ClientSession, url: str, host: str = "") -> Said:
-    """What came of asking ``url``, as ``host`` where one is given; the session says how long that may take."""
+async def answer_of(
+    session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
+) -> Said:
+    """Run one health check of ``url``, as ``host`` if one is given. The session sets the timeout.
+
+    A redirect and status 429 pass: the service runs, and a rate limit says nothing about its health.
+    """
+    said, _ = await _request(session, Target(url, host), trust, {})
+    if said.status == HTTPStatus.TOO_MANY_REQUESTS:
+        warning = f"{url} is rate-limited (status 429) and only shows that the service runs. Exempt it from the limit."
+        return Said(HealthAnswer.WELL, status=said.status, warning=warning)
+    return said
+
+
+async def probe(
+    session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
+) -> Said:
+    """Request ``url`` as a visitor would, following redirects within the site and no others."""
+    target, cookies, warning = Target(url, host), dict[str, str](), ""
+    parts = urlsplit(url)
+    if trust == SYSTEM and parts.scheme == "http" and not host and _is_unnamed(parts.hostname):
+        # After a redirect to HTTPS there is no name to verify the certificate for.
+        trust = DATES_ONLY
+    elif trust.ca_file:
+        try:
+            context_for(trust)
+        except OSError as error:
+            # Our own missing file is no outage of the site.
+            warning = f"ca_file {trust.ca_file} cannot be used ({error.strerror}), so only the certificate's dates are checked. Correct it in [promise]."
+            trust = DATES_ONLY
+    for count in range(MAX_REDIRECTS + 1):
+        said, location = await _request(session, target, trust, cookies)
+        following = redirect_target(target, location) if location else None
+        if following is None:
+            if location:
+                warning = f"{url} redirects to another site, {shown_url(location)}, so the probe may not reach the application. Set url and host in [promise] to a page that the application serves."
+            final = shown_url(target.public_url) if count else ""
+            return msgspec.structs.replace(said, redirected_to=final, warning=warning)
+        target = following
+    reason, final = probe_failures.REDIRECT_LOOP, shown_url(target.public_url)
+    return Said(HealthAnswer.UNWELL, f"{url}: {reason}", said.status, reason, final)
+
+
+def _is_unnamed(host: str | None) -> bool:
+    return host == "localhost" or is_address(host or "")
+
+
+async def _request(
+    session: aiohttp.ClientSession, target: Target, trust: Trust, cookies: dict[str, str]
+) -> tuple[Said, str]:
+    """Return the result of one request and where it redirects to. Adds the response's cookies to ``cookies``."""
+    url = target.url
     try:
         if url.startswith(TCP):
             if await accepts(url.removeprefix(TCP)):
-                return Said(HealthAnswer.WELL)
-            return Said(HealthAnswer.UNWELL, f"{url}: all its connections are in use")
-        headers, name = ({"Host": host}, host.partition(":")[0]) if host else ({}, None)
-        async with session.get(
-            url, allow_redirects=False, headers=headers, server_hostname=name
-        ) as response:
-            if response.status < REDIRECTED:
-                return Said(HealthAnswer.WELL, status=response.status)
-            why = f"{url}: status {response.status}"
-            return Said(HealthAnswer.UNWELL, why, response.status)
+                return Said(HealthAnswer.WELL), ""
+            why = f"{url}: all its connections are in use"
+            return Said(HealthAnswer.UNWELL, why, reason=probe_failures.NO_CONNECTIONS), ""
+        async with get(session, target, trust, cookies) as response:
+            status = response.status
+            if status >= REDIRECTED:
+                reason = probe_failures.status_reason(status)
+                return Said(HealthAnswer.UNWELL, f"{url}: status {status}", status, reason), ""
+            if location := location_of(response):
+                received = islice(response.cookies.items(), MAX_COOKIES)
+                cookies.update((name, it.value) for name, it in received)
+            elif await _reports_down(response):
+                reason = probe_failures.REPORTS_DOWN
+                return Said(HealthAnswer.UNWELL, f"{url}: {reason}", status, reason), ""
+            return Said(HealthAnswer.WELL, status=status), location
     except TimeoutError:
-        return Said(HealthAnswer.SILENT, f"{url}: no answer in time")
-    except (aiohttp.ClientError, OSError) as error:
-        return Said(HealthAnswer.REFUSED, f"{url}: {error}")
+        return _timed_out(url), ""
+    except (aiohttp.ClientError, OSError, CookieError) as error:
+        reason, has_responded = classify(error)
+        answer = HealthAnswer.UNWELL if has_responded else HealthAnswer.REFUSED
+        return Said(answer, f"{url}: {reason if has_responded else error}", reason=reason), ""
+
+
+async def _reports_down(response: aiohttp.ClientResponse) -> bool:
+    if may_report_health(response.content_type):
+        with suppress(TimeoutError, aiohttp.ClientError):
+            async with asyncio.timeout(BODY_TIMEOUT_S):
+                return reports_down(await read_start(response, MAX_BODY_BYTES))
+    return False

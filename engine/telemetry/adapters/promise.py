@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 
 import aiohttp
 import msgspec
+import structlog
 
 from engine import bounded_json
 from engine.answered_before import AnsweredBefore
@@ -19,9 +20,11 @@ from engine.cluster.entrance import who_answers_users
 from engine.cluster.fleet_manifest import Manifest
 from engine.codec import Malformed
 from engine.stream.state import PROMISE_SOURCE
-from engine.telemetry.adapters.health_probe import InTurn, Question, Said, answer_of
+from engine.telemetry.adapters.health_probe import InTurn, Question, Said, probe
+from engine.telemetry.adapters.health_tls import Trust
 from engine.telemetry.adapters.prometheus_api import bounded, headers_of
 from engine.telemetry.adapters.prometheus_settings import Asked
+from engine.telemetry.redaction import redact
 from engine.telemetry.samples import (
     USERS,
     HealthAnswer,
@@ -42,6 +45,8 @@ MAX_ANSWER_BYTES, MAX_VALUES = 64 << 10, 1_000
 """Of an answer to the query, which should be one number."""
 OF_A_QUERY = 20
 """Requests for which one answer to a query counts: it tells of many."""
+
+log = structlog.get_logger()
 
 
 class _Value(msgspec.Struct):
@@ -89,6 +94,8 @@ class PromiseKept:
         self._source = register.add(PROMISE_SOURCE, every_ms, "not asked yet")
         self._requests = self._errors = self._late = self._busy_ms = 0
         self._told_ms = 0
+        self._trust = Trust(asked.ca_file, asked.verify_tls)
+        self._is_warned = False
 
     def questions(self) -> list[Question]:
         """The page, for whoever asks in turn; none where a server is asked instead."""
@@ -96,7 +103,7 @@ class PromiseKept:
         if not asked.url:
             return []
         promise = unkept(self._service)
-        return [Question(asked.url, {self._service}, self._hear, asked.host, promise)]
+        return [Question(asked.url, {self._service}, self._hear, asked.host, promise, self._trust)]
 
     async def run(self) -> None:
         """Ask until cancelled; a page as the only one who does."""
@@ -118,9 +125,9 @@ class PromiseKept:
         """Ask once."""
         if self._asked.url:
             began_ns = self._clock.monotonic_ns()
-            said = await answer_of(session, self._asked.url, self._asked.host)
+            said = await probe(session, self._asked.url, self._asked.host, self._trust)
             took_ms = (self._clock.monotonic_ns() - began_ns) // 1_000_000
-            self._hear((Heard(said.answer, took_ms),), said)
+            self._hear((Heard(said.answer, took_ms, reason=said.reason),), said)
             return
         try:
             bad = await self._failing(session)
@@ -131,12 +138,36 @@ class PromiseKept:
 
     def _hear(self, heard: tuple[Heard, ...], said: Said) -> None:
         """Count what came of a page, oldest first."""
-        now_ms = self._clock.unix_ms()
+        now_ms, url = self._clock.unix_ms(), self._asked.url
+        # Earlier releases recorded a redirect as a good answer, without requesting its target.
+        followed = f"{url} with redirects"
+        if any(it.answer is HealthAnswer.WELL for it in heard):
+            self._before.add(followed)
+        elif said.redirected_to and followed not in self._before:
+            if self._errors:
+                # The server that redirects was down and is back: its incident must be able to end.
+                self._count(1, 0, heard[-1].took_ms, now_ms, "")
+            self._warn(
+                f"{url} redirects to {said.redirected_to}, which has never answered well ({said.reason}). "
+                "The application is not monitored. Run connect to see which url to set in [promise]."
+            )
+            self._see(Missed(now_ms, unkept(self._service)))
+            return
         for it in heard:
             is_bad = it.answer is not HealthAnswer.WELL
-            self._count(1, int(is_bad), it.took_ms, now_ms - it.ago_ms, said.why)
+            self._count(1, int(is_bad), it.took_ms, now_ms - it.ago_ms, said.why, it.reason)
+        if said.warning:
+            self._warn(said.warning)
 
-    def _count(self, count: int, bad: int, took_ms: int, at_ms: int, why: str) -> None:
+    def _warn(self, warning: str) -> None:
+        self._source.fail(warning)
+        if not self._is_warned:
+            self._is_warned = True
+            log.warning("probe_incomplete", why=redact(warning))
+
+    def _count(
+        self, count: int, bad: int, took_ms: int, at_ms: int, why: str, reason: str = ""
+    ) -> None:
         asked = self._asked.url or self._asked.query
         if bad < count:
             self._before.add(asked)
@@ -155,7 +186,7 @@ class PromiseKept:
         self._source.spoke(at_ms)
         self._told_ms = max(at_ms, self._told_ms + 1)  # Two answers of one moment are two readings.
         counted = (self._requests, self._errors, self._late, self._busy_ms)
-        self._see(LinkSeen(self._told_ms, USERS, self._service, *counted))
+        self._see(LinkSeen(self._told_ms, USERS, self._service, *counted, reason=reason))
 
     async def _failing(self, session: aiohttp.ClientSession) -> int:
         """How many of ``OF_A_QUERY`` requests fail, by the server's word.

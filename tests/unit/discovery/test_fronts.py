@@ -83,7 +83,8 @@ def _at(service: Found, path: str = "/", host: str = "127.0.0.1") -> str:
 
 
 async def test_people_use_the_page_of_whom_nobody_else_asks(serve: Serve) -> None:
-    api, front = await serve("api", {"/": "hello"}), await serve("front", {"/": "to /shop"})
+    api = await serve("api", {"/": "hello"})
+    front = await serve("front", {"/": "to /shop", "/shop": "welcome"})
     job = Found(name="job", place="p", resource={})
     database = Found(name="db", place="p", resource={}, program="mariadbd", ports=front.ports)
 
@@ -162,7 +163,10 @@ async def test_who_is_sent_on_to_another_port_uses_that_one(serve: Serve) -> Non
     away = await serve("away", {"/": "to http://192.0.2.1/login"})
 
     assert await _used([old]) == Promised(_at(site), "old")
-    assert await _used([away]) == Promised(_at(away), "away")
+    used = await _used([away])
+    assert used is not None
+    assert used.url == _at(away)
+    assert "would not reach the application" in used.warning
 
 
 async def test_a_page_that_a_proxy_passes_on_is_not_its_own_health(serve: Serve) -> None:

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from engine.telemetry.samples import HealthAnswer
-from engine.telemetry.turns import address_of
+from engine.telemetry.turns import FOLLOW_UPS, address_of
 from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, well
 
 WELL, UNWELL, REFUSED, SILENT = (
@@ -76,7 +76,7 @@ def test_two_agents_see_soon_that_every_page_is_bad(
     swarm = Swarm(seed, site).run(BEFORE_S + 90)
 
     assert swarm.incidents[0] - since_ms <= 1_000 * within_s
-    assert swarm.most_open <= 3
+    assert swarm.most_open <= 4
     assert swarm.most_a_minute() <= 35
     assert swarm.over == []
 
@@ -90,7 +90,7 @@ def test_it_is_noticed_too_while_an_agent_is_down(seed: int) -> None:
     swarm.run(60)
 
     assert swarm.incidents[0] - since_ms <= 25_000
-    assert swarm.most_open <= 3
+    assert swarm.most_open <= 4
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -119,7 +119,7 @@ def test_what_passes_or_is_only_slow_is_claimed_by_nobody(
     swarm = Swarm(seed, site).run(BEFORE_S + 60)
 
     assert swarm.claims == 0
-    assert swarm.most_a_minute(30_000) <= 14
+    assert swarm.most_a_minute(30_000) <= 14 + FOLLOW_UPS
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -1,0 +1,61 @@
+"""What the reason of a failed probe or health check means for the diagnosis and for a repair. No I/O."""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from engine.agents.beyond_repair import released_ms
+from engine.telemetry.probe_failures import (
+    CERTIFICATE_EXPIRED,
+    HEALTH_CHECK,
+    NOT_FIXED_BY_RESTART,
+    TLS_CAUSES,
+    CheckFailure,
+)
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.vocabulary import Evidence, ServiceName, Signal, SignalKind
+
+
+def own_failure(window: SlidingWindow, service: str, now_ms: int) -> CheckFailure | None:
+    """Return the failed check that concerns ``service`` itself, if there is one.
+
+    A failed probe concerns the service at the entrance only when TLS fails: any other failure may come from
+    a service behind it.
+    """
+    if window.dead_for(service, now_ms)[0]:
+        return None  # Every check of a stopped service fails, for whatever reason.
+    failures = list(window.check_failures.current(now_ms, service))
+    tls = (it for it in failures if it.reason in TLS_CAUSES)
+    return next(tls, None) or next((it for it in failures if it.check == HEALTH_CHECK), None)
+
+
+def fails_tls(window: SlidingWindow, service: str, now_ms: int) -> bool:
+    """Check whether clients cannot establish TLS with ``service``."""
+    failure = own_failure(window, service, now_ms)
+    return failure is not None and failure.reason in TLS_CAUSES
+
+
+def restart_cannot_fix(window: SlidingWindow, service: str, now_ms: int) -> bool:
+    """Check whether ``service`` fails a check for a reason that a restart would not change."""
+    failure = own_failure(window, service, now_ms)
+    return failure is not None and failure.reason in NOT_FIXED_BY_RESTART
+
+
+def needs_operator(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether neither a restart nor a rollback can fix the failed check of ``service``."""
+    failure = own_failure(window, service, now_ms)
+    if failure is None or failure.reason not in NOT_FIXED_BY_RESTART:
+        return False
+    return failure.reason == CERTIFICATE_EXPIRED or released_ms(window, service, now_ms) is None
+
+
+def with_reason(
+    evidence: Iterable[Evidence], window: SlidingWindow, service: ServiceName, now_ms: int
+) -> list[Evidence]:
+    """Return ``evidence`` with the reason of the failed check attached to the liveness of ``service``."""
+    failure = own_failure(window, service, now_ms)
+    liveness = Signal(service, SignalKind.LIVENESS)
+    return [
+        replace(it, template=failure.text) if failure is not None and it.signal == liveness else it
+        for it in evidence
+    ]

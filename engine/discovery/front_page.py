@@ -1,0 +1,152 @@
+"""The page of a local service that the probe should request, and whether it reaches the application (a shell)."""
+
+from collections.abc import AsyncIterator, Iterable
+from http import HTTPStatus
+from urllib.parse import urljoin, urlsplit
+
+import aiohttp
+
+from engine.discovery.in_front import Front
+from engine.discovery.site_requests import (
+    Visit,
+    certificate_names,
+    fetch,
+    is_local,
+    trust_for,
+    visit,
+)
+from engine.orchestrators.found import Found
+from engine.orchestrators.health_pages import Answer, is_passed_on, is_proxy, is_same_page
+from engine.telemetry.adapters.health_tls import SYSTEM
+from engine.telemetry.redirects import Target, shown_url
+
+MAX_PORTS = 8
+HTTPS_PORT = 443
+_SET_URL = "Set url in [promise] to a page that the application serves."
+
+
+async def front_page(session: aiohttp.ClientSession, service: Found) -> Front | None:
+    """Return the best page that ``service`` has at ``/`` on any of its ports, or None."""
+    best: Visit | None = None
+    async for found in _visits(session, service):
+        if best is None or _rank(found, service) < _rank(best, service):
+            best = found
+        if not any(_rank(best, service)):
+            break
+    return await _as_front(session, best, service) if best is not None else None
+
+
+def _rank(found: Visit, service: Found) -> tuple[bool, bool]:
+    return not found.is_good, found.answer.is_file and is_proxy(service.program)
+
+
+async def _visits(session: aiohttp.ClientSession, service: Found) -> AsyncIterator[Visit]:
+    """Yield the visits that end on a page or on a redirect, those with a host name first."""
+    for port in sorted(service.ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
+        url, names = f"http://{service.address_of(port)}/", service.sites
+        plain = await visit(session, Target(url), names)
+        # A TLS port closes a plain connection, or answers it with status 400.
+        if plain is None or plain.answer.status == HTTPStatus.BAD_REQUEST or plain.is_tls:
+            secure = plain.target.url if plain is not None and plain.is_tls else url
+            certified = await _certified_names(secure, service.sites)
+            if certified is not None:
+                names = names or certified
+                if secure == url:
+                    url = url.replace("http:", "https:", 1)
+                    plain = await visit(session, Target(url), names)
+            elif plain is None:
+                continue
+        for name in names:
+            named = await visit(session, Target(url, name), names)
+            if named is not None and _is_front(named) and _needs_name(named, plain):
+                yield named
+        if plain is not None and _is_front(plain):
+            yield plain
+
+
+async def _certified_names(url: str, sites: tuple[str, ...]) -> tuple[str, ...] | None:
+    parts = urlsplit(url)
+    address, port = parts.hostname or "", parts.port or HTTPS_PORT
+    names = await certificate_names(address, port)
+    # Some servers refuse a handshake without a name.
+    return await certificate_names(address, port, sites[0]) if names is None and sites else names
+
+
+def _is_front(found: Visit) -> bool:
+    return found.is_redirected or found.answer.status < HTTPStatus.BAD_REQUEST
+
+
+def _needs_name(named: Visit, plain: Visit | None) -> bool:
+    """Check whether the host name matters: for the certificate, or for the page."""
+    return named.is_tls or plain is None or not is_same_page(named.answer, plain.answer)
+
+
+async def _as_front(session: aiohttp.ClientSession, found: Visit, service: Found) -> Front:
+    # The probe follows the redirect from / by itself. The path behind it may hold a session, or change.
+    target = Target(urljoin(found.target.url, "/"), found.target.host)
+    if not found.is_good and found.target != target:
+        found = await visit(session, target, service.sites) or found
+    if target.host and await is_local(target.public_url):
+        by_name = await fetch(session, Target(target.public_url), trust=None)
+        by_address = await fetch(session, target, trust=None)
+        if by_name is not None and by_address is not None and by_name.status == by_address.status:
+            target = Target(target.public_url)
+    trust, wrong_dates = SYSTEM, ""
+    if found.is_tls:
+        trust, wrong_dates = await trust_for(session, target, service.certificates)
+    return Front(
+        target.url,
+        target.host,
+        found.answer.is_for_people or not found.is_good,
+        ca_file=trust.ca_file,
+        verify_tls=trust.verify,
+        warning=_warning(found, wrong_dates),
+        answer=found.answer,
+    )
+
+
+def _warning(found: Visit, wrong_dates: str) -> str:
+    if found.answer.leads_to:
+        return (
+            f"the probe would not reach the application: it ends on a redirect to {shown_url(found.answer.leads_to)}, "
+            f"which is another site or has no page on this machine. {_SET_URL}"
+        )
+    if wrong_dates or not found.is_good:
+        reason = wrong_dates or f"HTTP status {found.answer.status}"
+        return (
+            f"the probe fails now ({reason}). It opens incidents only after it has succeeded once."
+        )
+    return ""
+
+
+async def proxy_warning(
+    session: aiohttp.ClientSession, page: Front, proxy: Found, backends: Iterable[Found]
+) -> str:
+    """Return a warning if ``proxy`` appears to answer ``page`` without its ``backends``, else an empty string."""
+    if page.answer is None or page.answer.leads_to or not is_proxy(proxy.program):
+        return ""
+    target = Target(page.url, page.host)
+    addresses = [it.address_of(port) for it in backends for port in it.ports][:MAX_PORTS]
+    pages = [await visit(session, Target(f"http://{it}/", target.name)) for it in addresses]
+    theirs = [it.answer for it in pages if it is not None]
+    if any(_is_passed_on(page.answer, it, proxy) for it in theirs):
+        return ""
+    # A backend that redirects or rejects a direct request may answer the proxy differently.
+    differs = bool(theirs) and all(
+        it.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND) for it in theirs
+    )
+    if not page.answer.is_file and not differs:
+        return ""
+    what = (
+        "looks like a static file"
+        if page.answer.is_file
+        else "is not a page of the services behind it"
+    )
+    return (
+        f"the probe may not reach the application: the page of {proxy.name} {what}, "
+        f"so it would stay healthy during an outage. {_SET_URL}"
+    )
+
+
+def _is_passed_on(mine: Answer, behind: Answer, proxy: Found) -> bool:
+    return is_same_page(mine, behind) or is_passed_on(proxy.program, mine, behind)

@@ -1,0 +1,37 @@
+"""The local address at which each port of a service accepts connections (a shell)."""
+
+import asyncio
+from collections.abc import Iterable
+
+import msgspec
+
+from engine.discovery.processes import listening_addresses
+from engine.discovery.sockets import connect_addresses
+from engine.orchestrators.found import Found
+
+CONNECT_TIMEOUT_S = 1.0
+MAX_PORTS = 32
+
+
+async def with_listeners(services: Iterable[Found]) -> tuple[Found, ...]:
+    """Return ``services`` with the address for each port on which they listen."""
+    return tuple(await asyncio.gather(*map(_with_listeners, services)))
+
+
+async def _with_listeners(service: Found) -> Found:
+    bound = await asyncio.to_thread(listening_addresses, service)
+    listeners = {}
+    for port in service.ports[:MAX_PORTS]:
+        first, *others = connect_addresses(bound.get(port, ()))
+        listeners[port] = first if not others or await _accepts(first, port) else others[0]
+    return msgspec.structs.replace(service, listeners=listeners)
+
+
+async def _accepts(address: str, port: int) -> bool:
+    try:
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            _, writer = await asyncio.open_connection(address, port)
+    except OSError:
+        return False
+    writer.transport.abort()
+    return True

@@ -1,0 +1,216 @@
+"""The GET requests of discovery: one page, a chain of redirects, and a server's certificate (a shell)."""
+
+import asyncio
+import re
+import secrets
+import socket
+import ssl
+from collections.abc import Iterable, Iterator
+from http import HTTPStatus
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import urljoin, urlsplit
+
+import aiohttp
+from cryptography import x509
+
+from engine.discovery.settings_files import MOST_SITES, is_host_name
+from engine.orchestrators.health_pages import Answer, is_same_page
+from engine.telemetry import probe_failures
+from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
+from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
+from engine.telemetry.redirects import MAX_REDIRECTS, Target, redirect_target
+
+MAX_BYTES = 64 << 10
+HANDSHAKE_TIMEOUT_S = 3.0
+MAX_FILES = 64
+"""Of one directory, in the search for a certificate authority."""
+MAX_AUTHORITIES = 8
+_FILE_ETAG = re.compile(r'(?:W/)?"[0-9a-f]+-[0-9a-f]+(?:-\w+)?"')
+"""nginx and Apache derive the ETag of a file from its size and modification time."""
+_PEM_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
+_WRONG_DATES = (probe_failures.CERTIFICATE_EXPIRED, probe_failures.CERTIFICATE_NOT_YET_VALID)
+
+
+async def fetch(
+    session: aiohttp.ClientSession, target: Target, trust: Trust | None = SYSTEM
+) -> Answer | None:
+    """Return the response to one request, or None if there is none."""
+    try:
+        return await fetch_or_raise(session, target, trust)
+    except (aiohttp.ClientError, OSError, ValueError):
+        return None
+
+
+async def fetch_or_raise(
+    session: aiohttp.ClientSession, target: Target, trust: Trust | None = SYSTEM
+) -> Answer:
+    """Return the response to one request. The errors are those of aiohttp."""
+    async with get(session, target, trust) as response:
+        headers = response.headers
+        is_file = "Last-Modified" in headers and bool(_FILE_ETAG.fullmatch(headers.get("ETag", "")))
+        body = await read_start(response, MAX_BYTES)
+        origin = location_of(response), headers.get("Server", "")
+        return Answer(response.status, *origin, body, response.content_type, is_file)
+
+
+async def is_catch_all(session: aiohttp.ClientSession, target: Target, page: Answer) -> bool:
+    """Check whether a path that cannot exist returns ``page`` too, as in a single-page application."""
+    unknown = urljoin(target.url, f"/no-such-page-{secrets.token_hex(4)}")
+    other = await fetch(session, Target(unknown, target.host))
+    return other is not None and is_same_page(page, other)
+
+
+class Visit(NamedTuple):
+    """Where a request ended after the redirects within the site."""
+
+    target: Target
+    """The last request that got a response."""
+    answer: Answer
+    """Its response. It is a redirect only if that could not be followed."""
+    is_redirected: bool = False
+
+    @property
+    def is_good(self) -> bool:
+        """Check whether the visit ended on a page."""
+        return self.answer.status < HTTPStatus.BAD_REQUEST and not self.answer.leads_to
+
+    @property
+    def is_tls(self) -> bool:
+        """Check whether the last request used TLS."""
+        return self.target.url.startswith("https:")
+
+
+async def visit(
+    session: aiohttp.ClientSession, target: Target, names: tuple[str, ...] = ()
+) -> Visit | None:
+    """Request ``target`` on this machine and follow its redirects. ``names`` are those of the server.
+
+    Certificates are not verified here: ``trust_for`` finds out afterwards how they can be.
+    """
+    result = None
+    for count in range(MAX_REDIRECTS + 1):
+        answer = await fetch(session, target, trust=None)
+        if answer is None:
+            break
+        result = Visit(target, answer, is_redirected=count > 0)
+        following = await _following(target, answer.leads_to, names) if answer.leads_to else None
+        if following is None:
+            break
+        target = following
+    return result
+
+
+async def _following(target: Target, location: str, names: tuple[str, ...]) -> Target | None:
+    """Return the request for a redirect, if it stays within the site and on this machine."""
+    following = redirect_target(target, location)
+    if following is None:
+        try:
+            there = urlsplit(location)
+            is_same_path = (there.path or "/") == urlsplit(target.url).path
+        except ValueError:
+            return None
+        # The same path under another name is the site's canonical address. Another path is another site.
+        if not is_same_path or there.scheme not in ("http", "https") or "@" in there.netloc:
+            return None
+        following = redirect_target(target, location, names) or Target(location)
+    return following if await is_local(following.url) else None
+
+
+async def is_local(url: str) -> bool:
+    """Check whether the host of ``url`` resolves to this machine only."""
+    try:
+        loop = asyncio.get_running_loop()
+        found = await loop.getaddrinfo(urlsplit(url).hostname, 0, type=socket.SOCK_STREAM)
+    except (OSError, ValueError):
+        return False
+    return bool(found) and all(_is_own(family, address) for family, _, _, _, address in found)
+
+
+def _is_own(
+    family: int, address: tuple[str, int] | tuple[str, int, int, int] | tuple[int, bytes]
+) -> bool:
+    if address[0] == "::1":
+        return True  # Even where IPv6 is switched off, hosts files list it for localhost.
+    try:
+        with socket.socket(family, socket.SOCK_STREAM) as candidate:
+            candidate.bind(address)  # Only an address of this machine can be bound.
+    except OSError:
+        return False
+    return True
+
+
+async def certificate_names(address: str, port: int, name: str = "") -> tuple[str, ...] | None:
+    """Return the host names in the certificate at a port, or None if the port does not use TLS."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    try:
+        async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+            _, writer = await asyncio.open_connection(
+                address, port, ssl=context, server_hostname=name
+            )
+    except (OSError, ValueError):
+        return None
+    der = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
+    writer.transport.abort()
+    try:
+        extensions = x509.load_der_x509_certificate(der or b"").extensions
+        listed = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension, x509.InvalidVersion):
+        return ()
+    return tuple(filter(is_host_name, listed.get_values_for_type(x509.DNSName)))[:MOST_SITES]
+
+
+async def trust_for(
+    session: aiohttp.ClientSession, target: Target, certificates: Iterable[str]
+) -> tuple[Trust, str]:
+    """Return the strictest verification that ``target`` passes, and the reason if its dates are wrong.
+
+    A private certificate authority is searched for beside the server's ``certificates``.
+    """
+    authorities = await asyncio.to_thread(
+        lambda: list(islice(_authority_files(certificates), MAX_AUTHORITIES))
+    )
+    for trust in (SYSTEM, *map(Trust, authorities), DATES_ONLY):
+        try:
+            async with get(session, target, trust):
+                return trust, ""
+        except (aiohttp.ClientError, OSError) as error:
+            # OpenSSL checks the dates only after it has found a trusted issuer.
+            if (reason := classify(error).reason) in _WRONG_DATES:
+                return trust, reason
+    return DATES_ONLY, ""
+
+
+def _authority_files(certificates: Iterable[str]) -> Iterator[str]:
+    """Yield the files beside ``certificates`` that contain only certificate authorities.
+
+    The server's own certificate is left out even if it is self-signed: its renewal would look like an outage.
+    """
+    own = [Path(it) for it in certificates]
+    served = {it for file in own for it in _certificates_in(file)[:1]}
+    for directory in dict.fromkeys(it.parent for it in own):
+        for pattern in ("*.crt", "*.pem", "*.cer"):
+            for file in sorted(islice(directory.glob(pattern), MAX_FILES)):
+                found = _certificates_in(file)
+                if found and served.isdisjoint(found) and all(map(_is_authority, found)):
+                    yield str(file)
+
+
+def _certificates_in(file: Path) -> list[x509.Certificate]:
+    try:
+        if not file.is_file():
+            return []
+        with file.open("rb") as opened:
+            blocks = _PEM_CERTIFICATE.findall(opened.read(MAX_BYTES))
+        return [x509.load_pem_x509_certificate(it) for it in blocks]
+    except (OSError, ValueError, x509.InvalidVersion):
+        return []
+
+
+def _is_authority(certificate: x509.Certificate) -> bool:
+    try:
+        return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
+    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+        return False

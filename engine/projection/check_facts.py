@@ -1,0 +1,38 @@
+"""The reasons of failed probes and health checks, for notifications and the console. No I/O."""
+
+from collections.abc import Iterator
+
+from engine.account.model import Account
+from engine.council.state import Incident
+from engine.telemetry.probe_failures import PROBE
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.teller.situation import Fact
+
+MAX_CHECKS = 3
+
+
+def failed_checks(
+    incident: Incident, account: Account, window: SlidingWindow | None
+) -> Iterator[Fact]:
+    """Yield one fact with the failed checks that concern ``incident``, if there are any."""
+    suspects = account.suspects[:1]
+    found = [f"{it.service} {it.check}" for it in suspects if it.check]
+    if window is not None:
+        services = {it.signal.service for it in incident.anomalies}
+        services.update(it.service for it in suspects)
+        is_about_users = bool(account.felt.subject) and not account.felt.is_kept
+        found += [
+            f"{it.service} {it.text}"
+            for it in window.check_failures.current()
+            if it.service in services or (it.check == PROBE and is_about_users)
+        ]
+    if found:
+        yield Fact("Failed check", "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS]))
+
+
+def with_failed_check(note: str, window: SlidingWindow, service: str, now_ms: int) -> str:
+    """Return the console's ``note`` about ``service`` with the reason of its failed check."""
+    failure = next(window.check_failures.current(now_ms, service), None)
+    if failure is None or window.dead_for(service, now_ms)[0]:
+        return note
+    return f"{note} ({failure.text})" if note else failure.text

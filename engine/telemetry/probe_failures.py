@@ -1,0 +1,104 @@
+"""Why a probe or a health check failed, as a closed set of reasons. No I/O.
+
+A reason is one of our own phrases and never text from a response. It can therefore enter the ledger and a
+notification, and a node cannot use it to send arbitrary text.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen, Observation
+
+TIMEOUT = "timeout"
+REFUSED = "connection refused"
+UNREACHABLE = "host unreachable"
+CLOSED = "connection closed without a response"
+NAME_NOT_RESOLVED = "host name not resolved"
+INVALID_RESPONSE = "invalid HTTP response"
+REPORTS_DOWN = "the response reports that the service is down"
+NO_CONNECTIONS = "all connections are in use"
+REDIRECT_LOOP = "too many redirects"
+CERTIFICATE_EXPIRED = "TLS certificate expired"
+CERTIFICATE_NOT_YET_VALID = "TLS certificate not yet valid"
+CERTIFICATE_WRONG_NAME = "TLS certificate issued for another host name"
+CERTIFICATE_UNTRUSTED = "TLS certificate not trusted"
+TLS_HANDSHAKE = "TLS handshake failed"
+
+PROBE, HEALTH_CHECK = "probe", "health check"
+CURRENT_MS = 90_000
+"""How long a failure counts without a newer result. The engine itself checks once a minute."""
+
+
+def status_reason(status: int) -> str:
+    """Return the reason for an HTTP error status."""
+    return f"HTTP status {status}"
+
+
+TLS_CAUSES = {
+    CERTIFICATE_EXPIRED: "certificate-expired",
+    CERTIFICATE_NOT_YET_VALID: "certificate-out-of-time",
+    CERTIFICATE_WRONG_NAME: "tls-rejected",
+    CERTIFICATE_UNTRUSTED: "tls-rejected",
+    TLS_HANDSHAKE: "tls-rejected",
+}
+"""The known cause for each TLS failure. The fault lies with the service that terminates TLS."""
+NOT_FIXED_BY_RESTART = frozenset(
+    {*TLS_CAUSES, NAME_NOT_RESOLVED, REDIRECT_LOOP, *map(status_reason, range(400, 500))}
+    - {status_reason(408)}
+)
+"""A 4xx status rejects the request: a path, a password or a rate limit. Only 408 is a timeout."""
+_REASONS = NOT_FIXED_BY_RESTART.union(
+    (TIMEOUT, REFUSED, UNREACHABLE, CLOSED, INVALID_RESPONSE, REPORTS_DOWN, NO_CONNECTIONS),
+    map(status_reason, range(400, 1_000)),
+)
+
+
+class CheckFailure(NamedTuple):
+    """The latest failure of the probe or of one health check."""
+
+    check: str
+    """``PROBE`` or ``HEALTH_CHECK``."""
+    service: str
+    reason: str
+    at_ms: int = 0
+
+    @property
+    def text(self) -> str:
+        """Return ``health check: HTTP status 503``, the form that evidence carries."""
+        return f"{self.check}: {self.reason}"
+
+
+def reason_in(text: str) -> str:
+    """Return the reason in a ``CheckFailure.text``, or an empty string for any other text."""
+    check, _, reason = text.partition(": ")
+    return reason if check in (PROBE, HEALTH_CHECK) and reason in _REASONS else ""
+
+
+class CheckFailures:
+    """The checks whose latest result was a failure. Holds at most two entries for each service."""
+
+    def __init__(self) -> None:
+        self._latest: dict[tuple[str, str], CheckFailure] = {}
+
+    def note(self, seen: Observation) -> None:
+        """Record the result in ``seen``, if it is that of a probe or a health check."""
+        if isinstance(seen, HealthSeen):
+            key = HEALTH_CHECK, seen.service
+            reason = "" if seen.answer is HealthAnswer.WELL else seen.reason
+        elif isinstance(seen, LinkSeen) and seen.caller == USERS:
+            key, reason = (PROBE, seen.callee), seen.reason
+        else:
+            return
+        if reason in _REASONS:
+            self._latest[key] = CheckFailure(*key, reason, seen.at_ms)
+        else:
+            self._latest.pop(key, None)
+
+    def current(self, now_ms: int = 0, service: str | None = None) -> Iterator[CheckFailure]:
+        """Yield the current failures, health checks first; only those of ``service`` if it is given.
+
+        Without ``now_ms``, a failure counts until the next result, however old it is.
+        """
+        for _, failure in sorted(self._latest.items()):
+            if service in (None, failure.service) and now_ms - failure.at_ms <= CURRENT_MS:
+                yield failure
