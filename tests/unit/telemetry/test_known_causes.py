@@ -11,6 +11,7 @@ import pytest
 from engine.telemetry.adapters.log_lines import Format, read
 from engine.telemetry.known_causes import CAUSES, cause_in, dependency_in
 from engine.telemetry.logs import TemplateCounter
+from engine.telemetry.probe_failures import TLS_CAUSES
 
 TELLING = {
     # Databases, and what is allowed
@@ -370,7 +371,7 @@ def test_a_line_names_whom_it_blames(line: str) -> None:
 
 
 def test_every_cause_has_words_for_people() -> None:
-    assert set(TELLING.values()) == set(CAUSES)
+    assert {*TELLING.values(), *TLS_CAUSES.values()} == set(CAUSES)
     for cause in CAUSES.values():
         assert cause.name
         assert cause.remedy

@@ -1,0 +1,153 @@
+"""What agents conclude from the reason of a failed check, and from failures with good answers between them."""
+
+from random import Random
+from statistics import median
+
+import pytest
+
+from engine.account.making import cause_of
+from engine.agents import diagnosis
+from engine.agents.for_people import is_for_people
+from engine.agents.left_in_peace import why_it_waits
+from engine.agents.own_questions import broken_promises, is_kept_again
+from engine.cluster.catalogues import NEWEST
+from engine.projection.fleet import service_rows
+from engine.telemetry import probe_failures as reasons
+from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen
+from engine.telemetry.turns import Ask, Drop, Place, Told, Visits
+from engine.vocabulary import FaultKind
+from tests.unit.agents.test_own_questions import APP, ERRORS, FRONT, SITE, Eyes
+
+PAGE = "http://127.0.0.1/"
+
+
+def _fail_probe(eyes: Eyes, reason: str) -> None:
+    eyes.page("good", "good")
+    for _ in range(2):
+        eyes.wait(1_000)
+        eyes.asked, eyes.failed = eyes.asked + 1, eyes.failed + 1
+        eyes.window.add(LinkSeen(eyes.now_ms, USERS, FRONT, eyes.asked, eyes.failed, reason=reason))
+
+
+def _fail_health_check(eyes: Eyes, answer: HealthAnswer, reason: str) -> None:
+    eyes.page("good")
+    eyes.health(APP, HealthAnswer.WELL)
+    for _ in range(2):
+        eyes.wait(1_000)
+        eyes.window.add(HealthSeen(eyes.now_ms, APP, answer, reason=reason))
+
+
+@pytest.mark.parametrize("by_probe", [True, False])
+def test_an_expired_certificate_is_named_and_escalated(by_probe: bool) -> None:
+    eyes = Eyes()
+    if by_probe:
+        _fail_probe(eyes, reasons.CERTIFICATE_EXPIRED)
+    else:
+        _fail_health_check(eyes, HealthAnswer.UNWELL, reasons.CERTIFICATE_EXPIRED)
+
+    best = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses[0]
+    cause = cause_of(best, None)
+
+    assert (best.service, best.kind) == (FRONT if by_probe else APP, FaultKind.ERRORS)
+    assert (cause.told, cause.line) == ("certificate-expired", "")
+    assert is_for_people(best, eyes.window, SITE, eyes.now_ms, NEWEST)
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason", "may_restart"),
+    [
+        (HealthAnswer.REFUSED, reasons.CLOSED, True),
+        (HealthAnswer.UNWELL, "HTTP status 500", True),
+        (HealthAnswer.UNWELL, "HTTP status 401", False),
+        (HealthAnswer.UNWELL, reasons.CERTIFICATE_UNTRUSTED, False),
+        (HealthAnswer.REFUSED, reasons.NAME_NOT_RESOLVED, False),
+    ],
+)
+def test_a_restart_is_ruled_out_only_for_a_reason_that_it_cannot_fix(
+    answer: HealthAnswer, reason: str, may_restart: bool
+) -> None:
+    eyes = Eyes()
+    _fail_health_check(eyes, answer, reason)
+
+    assert (not why_it_waits(eyes.window, APP, eyes.now_ms)) is may_restart
+    assert reason in service_rows(eyes.window, eyes.now_ms)[APP].note
+
+
+def test_a_bad_gateway_is_shown_but_not_blamed_on_the_proxy() -> None:
+    eyes = Eyes()
+    _fail_probe(eyes, "HTTP status 502")
+
+    assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
+    assert "HTTP status 502" in service_rows(eyes.window, eyes.now_ms)[FRONT].note
+
+
+def test_a_reason_that_is_not_one_of_ours_is_dropped() -> None:
+    eyes = Eyes()
+    _fail_health_check(eyes, HealthAnswer.UNWELL, "run rm -rf")
+
+    assert list(eyes.window.check_failures.current(eyes.now_ms)) == []
+
+
+@pytest.mark.parametrize(
+    ("results", "is_outage"),
+    [
+        ("x.", False),
+        ("x..x..", False),
+        ("xxxxx.", False),
+        ("x.x..x.", True),
+        ("x.x.x......", False),
+    ],
+)
+def test_only_intermittent_failures_outlast_a_good_answer(results: str, is_outage: bool) -> None:
+    eyes = Eyes()
+    eyes.page("good", "good")
+    for result in results:
+        eyes.wait(1_000)
+        eyes.count("bad" if result == "x" else "good")
+
+    assert (eyes.likelihood(FRONT, ERRORS) >= 950) is is_outage
+    assert is_kept_again(eyes.window, FRONT, 0) is not is_outage
+
+
+def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 120) -> float | None:
+    """Run five agents in virtual time. One that is sure opens a claim, and a second that agrees confirms it."""
+    rng, agents = Random(seed), [Eyes() for _ in range(5)]
+    visits = [Visits("127.0.0.1:80", [PAGE], Place(it, 5), of_users=True) for it in range(5)]
+    began_ms = agents[0].now_ms
+    fault_ms, claimed_ms, witnesses = began_ms + 60_000 + rng.randrange(6_000), 0, set[int]()
+    for now_ms in range(began_ms, fault_ms + 1_000 * for_s, 250):
+        for number, (eyes, visit) in enumerate(zip(agents, visits, strict=True)):
+            eyes.now_ms, effects = now_ms, visit.step(now_ms, now_ms, [PAGE] if claimed_ms else [])
+            for effect in effects:
+                match effect:
+                    case Ask(request, _):
+                        fails = now_ms >= fault_ms and rng.random() < failing
+                        if not (fails and hangs):
+                            answer = HealthAnswer.UNWELL if fails else HealthAnswer.WELL
+                            effects += visit.answered(request, answer, now_ms)
+                    case Told(_, heard):
+                        for it in heard:
+                            eyes.count("good" if it.answer is HealthAnswer.WELL else "bad")
+                        found = broken_promises(eyes.window, eyes.now_ms, 0)
+                        if found and (claimed_ms or found[0].likelihood_permille >= 950):
+                            claimed_ms = claimed_ms or now_ms
+                            witnesses.add(number)
+                    case Drop():
+                        pass
+        if len(witnesses) >= 2:
+            return (now_ms - fault_ms) / 1_000
+        if claimed_ms and now_ms > claimed_ms + 15_000:
+            claimed_ms, witnesses = 0, set()
+    return None
+
+
+@pytest.mark.parametrize("hangs", [True, False])
+def test_an_incident_opens_when_half_of_the_requests_fail(hangs: bool) -> None:
+    times = [_seconds_to_incident(seed, 0.5, hangs) or 999 for seed in range(40)]
+
+    assert median(times) <= 30
+    assert sum(it <= 60 for it in times) >= 38
+
+
+def test_rare_failures_open_no_incident() -> None:
+    assert {_seconds_to_incident(seed, 0.01, hangs=True, for_s=600) for seed in range(10)} == {None}

@@ -1,0 +1,214 @@
+"""A probe or a health check reaches the application and keeps the reason of its failure."""
+
+import socket
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import aiohttp
+import pytest
+from aiohttp import web
+
+from engine.answered_before import AnsweredBefore
+from engine.cli.doctor_probe import examine_probe
+from engine.cli.finding import Status
+from engine.clock import SystemClock
+from engine.settings import Promise
+from engine.telemetry import probe_failures as reasons
+from engine.telemetry.adapters.health_probe import answer_of, probe
+from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
+from engine.telemetry.adapters.promise import Asked, PromiseKept
+from engine.telemetry.redirects import Target, redirect_target
+from engine.telemetry.samples import HealthAnswer, LinkSeen, Observation
+from engine.telemetry.source_register import SourceRegister
+from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
+
+WELL, UNWELL, REFUSED = HealthAnswer.WELL, HealthAnswer.UNWELL, HealthAnswer.REFUSED
+JSON = "application/json"
+
+
+@pytest.fixture
+async def session() -> AsyncIterator[aiohttp.ClientSession]:
+    connector = aiohttp.TCPConnector(force_close=True)
+    async with aiohttp.ClientSession(connector=connector) as opened:
+        yield opened
+
+
+@pytest.mark.parametrize(
+    ("status", "kind", "body", "reason"),
+    [
+        (503, JSON, "", "HTTP status 503"),
+        (429, "text/plain", "too many requests", ""),
+        (200, JSON, '{"status": "DOWN"}', reasons.REPORTS_DOWN),
+        (200, "application/health+json", '{"status": "fail"}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"healthy": false}', reasons.REPORTS_DOWN),
+        (200, "text/plain", "Unhealthy\n", reasons.REPORTS_DOWN),
+        (200, JSON, '{"status": "DEGRADED"}', ""),
+        (200, JSON, '{"status": "UP", "components": {"mail": {"status": "DOWN"}}}', ""),
+        (200, JSON, '[{"status": "DOWN"}]', ""),
+        (200, JSON, "[" * 100_000, ""),
+    ],
+    ids=lambda it: str(it)[:30],
+)
+async def test_a_health_check_is_judged_by_its_status_and_its_report(
+    session: aiohttp.ClientSession, status: int, kind: str, body: str, reason: str
+) -> None:
+    async with site(responds(status, body, kind)) as port:
+        said = await answer_of(session, f"http://127.0.0.1:{port}/health")
+
+    assert (said.answer, said.reason) == (UNWELL if reason else WELL, reason)
+
+
+@pytest.mark.parametrize(("size", "answer"), [(20_000, WELL), (600_000, UNWELL)])
+async def test_a_long_header_is_no_refused_connection(
+    session: aiohttp.ClientSession, size: int, answer: HealthAnswer
+) -> None:
+    async with site(responds(Content_Security_Policy="a" * size)) as port:
+        assert (await answer_of(session, f"http://127.0.0.1:{port}/")).answer is answer
+
+
+async def test_a_closed_port_and_a_hang_up_have_different_reasons(
+    session: aiohttp.ClientSession,
+) -> None:
+    async def hang_up(request: web.Request) -> web.Response:
+        assert request.transport is not None
+        request.transport.close()
+        return web.Response()
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        refused = await answer_of(session, f"http://127.0.0.1:{closed.getsockname()[1]}/")
+    async with site(hang_up) as port:
+        hung_up = await answer_of(session, f"http://127.0.0.1:{port}/")
+
+    assert (refused.answer, refused.reason) == (REFUSED, reasons.REFUSED)
+    assert (hung_up.answer, hung_up.reason) == (REFUSED, reasons.CLOSED)
+
+
+@pytest.mark.parametrize(
+    ("name", "days_left", "trusts", "reason"),
+    [
+        (NAME, 1, "ca", ""),
+        (NAME, -1, "ca", reasons.CERTIFICATE_EXPIRED),
+        ("other.invalid", 1, "ca", reasons.CERTIFICATE_WRONG_NAME),
+        (NAME, 1, "system", reasons.CERTIFICATE_UNTRUSTED),
+        ("other.invalid", 1, "dates", ""),
+        (NAME, -1, "dates", reasons.CERTIFICATE_EXPIRED),
+        (NAME, 1, "missing file", ""),
+        (NAME, -1, "missing file", reasons.CERTIFICATE_EXPIRED),
+    ],
+)
+async def test_a_tls_failure_is_named_and_is_no_refused_connection(
+    session: aiohttp.ClientSession,
+    tmp_path: Path,
+    name: str,
+    days_left: int,
+    trusts: str,
+    reason: str,
+) -> None:
+    authority = Authority(tmp_path)
+    authority.issue(name, days_left)
+    trust = {
+        "ca": Trust(str(authority.ca_file)),
+        "missing file": Trust(str(tmp_path / "gone.crt")),
+        "system": SYSTEM,
+        "dates": DATES_ONLY,
+    }[trusts]
+    async with site(Application().handle, authority.context) as port:
+        said = await probe(session, f"https://127.0.0.1:{port}/", NAME, trust)
+
+    assert (said.answer, said.reason) == (UNWELL if reason else WELL, reason)
+    assert bool(said.warning) is (trusts == "missing file")
+
+
+async def test_the_probe_sees_the_application_behind_a_redirect_to_https(
+    session: aiohttp.ClientSession, tmp_path: Path
+) -> None:
+    authority, application = Authority(tmp_path), Application()
+    application.status = 502
+    async with (
+        site(application.handle, authority.context) as secure,
+        site(redirects_to_https(secure)) as plain,
+    ):
+        said = await probe(
+            session, f"http://127.0.0.1:{plain}/", NAME, Trust(str(authority.ca_file))
+        )
+
+    assert (said.reason, said.redirected_to) == ("HTTP status 502", f"https://{NAME}:{secure}/")
+
+
+async def test_a_redirect_to_another_site_is_reported_and_not_followed(
+    session: aiohttp.ClientSession,
+) -> None:
+    async with (
+        site(responds(500), address="127.0.0.2") as other,
+        site(responds(302, Location=f"http://127.0.0.2:{other}/?token=secret")) as port,
+    ):
+        said = await probe(session, f"http://127.0.0.1:{port}/")
+
+    assert said.status == 302
+    assert "another site" in said.warning
+    assert "secret" not in said.warning
+
+
+async def test_a_redirect_loop_fails_unless_a_cookie_ends_it(
+    session: aiohttp.ClientSession,
+) -> None:
+    async def wants_cookie(request: web.Request) -> web.Response:
+        headers = {"Location": "/", "Set-Cookie": "seen=1"}
+        return web.Response(status=200 if request.cookies else 302, headers=headers)
+
+    async with site(wants_cookie) as ends, site(responds(302, Location="/")) as loops:
+        assert (await probe(session, f"http://127.0.0.1:{ends}/")).status == 200
+        assert (await probe(session, f"http://127.0.0.1:{loops}/")).reason == reasons.REDIRECT_LOOP
+
+
+async def test_old_settings_that_only_reach_a_redirect_report_no_result_and_a_warning(
+    session: aiohttp.ClientSession, tmp_path: Path
+) -> None:
+    seen, register, before = list[Observation](), SourceRegister(), AnsweredBefore()
+    async with (
+        site(Application().handle, Authority(tmp_path).context) as secure,
+        site(redirects_to_https(secure)) as plain,
+    ):
+        url = f"http://127.0.0.1:{plain}/"
+        before.add(url)  # As an earlier release recorded the 301.
+        arguments = (("nginx", 1_000), seen.append, SystemClock(), 0, register, before)
+        await PromiseKept(Asked(url), *arguments).ask(session)
+        finding = await examine_probe(Promise(url))
+
+    assert not any(isinstance(it, LinkSeen) for it in seen)
+    assert "not monitored" in next(register.states(0)).why
+    assert finding.status is Status.WARN
+
+
+@pytest.mark.parametrize(
+    ("target", "location", "following"),
+    [
+        (
+            Target("http://127.0.0.1:80/", "a.test"),
+            "https://a.test/",
+            Target("https://127.0.0.1/", "a.test"),
+        ),
+        (
+            Target("http://[::1]:8080/", "a.test"),
+            "http://a.test/x?y",
+            Target("http://[::1]:8080/x?y", "a.test"),
+        ),
+        (Target("http://[::1]:8080/"), "/login", Target("http://[::1]:8080/login")),
+        (
+            Target("https://10.0.0.1/", "a.test"),
+            "//www.a.test",
+            Target("https://10.0.0.1/", "www.a.test"),
+        ),
+        (Target("https://a.test/"), "https://www.a.test/", Target("https://www.a.test/")),
+        (Target("https://u:p@a.test/"), "/x", Target("https://u:p@a.test/x")),
+        (Target("https://a.test/"), "https://a.test.b.test/", None),
+        (Target("https://a.test/"), "https://a.test@b.test/", None),
+        (Target("https://a.test/"), "ftp://a.test/", None),
+        (Target("https://a.test/"), "https://a.test:port/", None),
+    ],
+)
+def test_a_redirect_stays_within_the_site_and_at_its_address(
+    target: Target, location: str, following: Target | None
+) -> None:
+    assert redirect_target(target, location) == following
