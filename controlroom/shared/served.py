@@ -39,6 +39,9 @@ def served(state: ScreenState) -> Served | None:
     told = [it for it in state.links.values() if it.health is not None]
     if told:
         row = max(told, key=lambda it: (it.health is Health.BROKEN, it.health is Health.WARN))
+        probe = state.sources.get(PROMISE_SOURCE)
+        if row.health is Health.OK and probe is not None and probe.health is Health.BROKEN:
+            return Served(Health.UNKNOWN, probe.why)  # Its good answers prove too little.
         return Served(row.health or Health.UNKNOWN, row.note, row.since_ms, row.callee)
     is_counted = any(it.caller not in state.services for it in state.links.values())
     if state.slo is not None or is_counted or not state.sources:

@@ -16,6 +16,7 @@ from engine.council.memory import incident_in
 from engine.council.state import Incident, IncidentStatus
 from engine.stream.state import TimelineEntry
 from engine.telemetry.known_causes import cause_in
+from engine.telemetry.probe_failures import TLS_CAUSES, reason_in
 from engine.vocabulary import (
     Acknowledged,
     Anomaly,
@@ -210,6 +211,8 @@ def suspects_of(
 def cause_of(it: Hypothesis, council: Council | None, reads: Reads = as_quoted) -> Cause:
     """A suspicion, with what speaks for it in words of others."""
     quoted = [one for one in it.evidence if one.template and not incident_in(one)]
+    check = next((one.template for one in quoted if reason_in(one.template)), "")
+    quoted = [one for one in quoted if not reason_in(one.template)]
     believed = [(one, said) for one in quoted if (said := reads(one)) is not None]
     lines = [(one.template, s) for one, s in believed if one.signal.kind is not SignalKind.EVENTS]
     # The first that says what is wrong, else the first.
@@ -220,7 +223,8 @@ def cause_of(it: Hypothesis, council: Council | None, reads: Reads = as_quoted) 
         kind=it.kind,
         permille=it.probability_permille,
         is_sure=_is_sure(it, council),
-        told=told,
+        told=TLS_CAUSES.get(reason_in(check), told),
+        check=check,
         line=line,
         complaint=next(complaints, ""),
     )

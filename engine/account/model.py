@@ -43,6 +43,8 @@ class Cause(Part, frozen=True):
     """That line, or another that speaks for it, with placeholders for what varies."""
     complaint: str = ""
     """What its orchestrator names as being at fault."""
+    check: str = ""
+    """Which of its checks fails, and why: ``health check: HTTP status 503``."""
 
 
 class Alert(Part, frozen=True):

@@ -11,6 +11,7 @@ from functools import lru_cache
 import msgspec
 
 from engine.agents.beyond_repair import line_of_cause
+from engine.agents.check_causes import with_reason
 from engine.agents.complaints import complaint_for_people
 from engine.agents.dial_facts import settings_changed_ms
 from engine.agents.exception_surges import last_words, outcry
@@ -354,7 +355,7 @@ def _evidence(
         words = last_words(window, service, now_ms)
         if words and words not in {it.template for it in found}:
             found.insert(1, Evidence(Signal(service, SignalKind.LOGS), LAST_WORDS, words))
-    return tuple(found[:MAX_EVIDENCE])
+    return tuple(with_reason(found[:MAX_EVIDENCE], window, service, now_ms))
 
 
 def _silence(callee: str, caller: str, window: SlidingWindow) -> Signal:

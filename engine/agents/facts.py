@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.beyond_repair import line_of_cause, released_ms
+from engine.agents.check_causes import fails_tls, restart_cannot_fix
 from engine.agents.complaints import complaints_of
 from engine.agents.dial_facts import inside_of
 from engine.agents.exception_surges import outcry
@@ -72,7 +73,10 @@ def _fact(
         service=service,
         gone=gone,
         gone_ms=now_ms - gone_for_ms if gone else None,
-        refused=_run(window, service, HealthAnswer.REFUSED, now_ms, calm_ms),
+        refused=0
+        if restart_cannot_fix(window, service, now_ms)
+        else _run(window, service, HealthAnswer.REFUSED, now_ms, calm_ms),
+        fails_tls=fails_tls(window, service, now_ms),
         silent=HALTED
         if window.is_halted(service, now_ms)
         else _run(window, service, HealthAnswer.SILENT, now_ms, calm_ms),

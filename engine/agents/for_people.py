@@ -2,6 +2,7 @@
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.beyond_repair import is_out_of_reach, line_for_people, released_ms
+from engine.agents.check_causes import needs_operator
 from engine.agents.complaints import complaint_for_people
 from engine.agents.exception_surges import outcry
 from engine.agents.ill_links import answers_somebody
@@ -33,6 +34,7 @@ def is_for_people(
         or is_out_of_reach(window, service)
         or is_one_of_many(window, service, now_ms)
         or line_for_people(window, service, now_ms) is not None
+        or needs_operator(window, service, now_ms)
         or complaint_for_people(window, service, now_ms) is not None
         or not is_seen_unwell(suspected, window)
         or growing_queue(window, service, now_ms)

@@ -7,6 +7,7 @@ restart would make everybody wait longer.
 
 from collections.abc import Mapping
 
+from engine.agents.check_causes import restart_cannot_fix
 from engine.cluster.fleet_manifest import Manifest
 from engine.life import State, Who
 from engine.telemetry.sliding_window import SlidingWindow
@@ -73,6 +74,8 @@ def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
         return ""
     if isinstance(action, RestartService) and is_one_of_many(window, action.service, now_ms):
         return _SHARED
+    if isinstance(action, RestartService) and restart_cannot_fix(window, action.service, now_ms):
+        return "a restart cannot fix the reason why its check fails"
     view = window.life(action.service)
     if view is None:
         return ""

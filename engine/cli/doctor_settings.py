@@ -41,6 +41,7 @@ def examine_settings(file: Path) -> Iterator[Finding]:
         return
     yield Finding("settings", Status.OK, f"{file}: fleet {manifest.name}, {agents} agents")
     yield from _doors(settings)
+    yield from _probe(settings)
     for server in settings.prometheus:
         yield asyncio.run(_prometheus(server))
     for log in settings.log:
@@ -61,6 +62,13 @@ def examine_settings(file: Path) -> Iterator[Finding]:
         yield from examine_models(settings.models)
     if settings.cloudwatch or on_aws(settings.resources) or settings.mirror or settings.events:
         yield from _aws(settings)
+
+
+def _probe(settings: Settings) -> Iterator[Finding]:
+    if settings.promise is not None and settings.promise.url:
+        from engine.cli.doctor_probe import examine_probe  # Loads aiohttp.
+
+        yield asyncio.run(examine_probe(settings.promise))
 
 
 def _doors(settings: Settings) -> Iterator[Finding]:

@@ -190,6 +190,15 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     """Where it answers people who do not come by this machine, the best first."""
     leading: tuple[tuple[str, int], ...] = ()
     """Hosts with ports that lead to it from any place; port 0 where all of the host's do."""
+    listeners: Mapping[int, str] = {}
+    """By port, the local IP address that accepts connections; 127.0.0.1 for a port that is not listed."""
+    certificates: tuple[str, ...] = ()
+    """The paths of the TLS certificates that its settings name."""
+
+    def address_of(self, port: int) -> str:
+        """Return ``host:port`` for one of its ports, as it is written in a URL."""
+        host = self.listeners.get(port, "127.0.0.1")
+        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
     @property
     def is_asked(self) -> bool:
@@ -249,6 +258,12 @@ class Promised(msgspec.Struct, frozen=True):
     """Whether it answers whoever asks from this machine."""
     within: str = ""
     """Where whoever runs in its cluster reaches the same."""
+    ca_file: str = ""
+    """The private certificate authority that issued its certificate."""
+    verify_tls: bool = True
+    """False if the certificate cannot be verified here, so that only its dates are checked."""
+    warning: str = ""
+    """Why the probe may not reach the application, with the fix."""
 
 
 def kind_of(program: str) -> tuple[str, bool]:

@@ -11,6 +11,7 @@ from engine.agents.scope import causes_of
 from engine.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.council import Council, IncidentStatus
 from engine.life import NOT_YET, State, Who
+from engine.projection.check_facts import with_failed_check
 from engine.projection.later_text import clock_in_words
 from engine.stream.state import Health, LinkRow, ServiceRow
 from engine.telemetry.samples import HealthAnswer
@@ -110,6 +111,8 @@ def _service_row(
     if not work and unserved and health is not Health.BROKEN:
         health = Health.BROKEN if unserved >= ALARM_PERMILLE else Health.WARN
         note = "does not serve its users"
+    if not work and health in (Health.WARN, Health.BROKEN):
+        note = with_failed_check(note, window, spec.name, now_ms)
     if spec.place and _is_unheard(spec.name, window, now_ms):
         health, note, work = Health.UNKNOWN, f"{spec.place} is not heard", ""
     run = status.generation if status is not None else None

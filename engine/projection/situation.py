@@ -28,6 +28,7 @@ from engine.projection.accounts import agreed_signs as agreed_signs
 from engine.projection.accounts import ended as ended
 from engine.projection.accounts import told
 from engine.projection.alarms import FROZEN, handed_over, violated, while_frozen
+from engine.projection.check_facts import failed_checks
 from engine.projection.commands import NOTHING, commands_in_words, proposal_to_show
 from engine.projection.holding import UNDER_WAY, held_back
 from engine.projection.incident import why_no_plan
@@ -117,6 +118,7 @@ def _trouble(
     facts = [
         *_impact(incident, council, account),
         *((Fact("Also in trouble", ", ".join(joined)),) if joined else ()),
+        *failed_checks(incident, account, window),
         *_cause(account),
         *_log_line(incident, account, window, now_ms),
         *_swarm(incident, stage, alarm, council, no_plan),

@@ -22,6 +22,7 @@ from engine.telemetry.kept_waiting import KeptWaiting
 from engine.telemetry.loudness import is_frame, names_thrown
 from engine.telemetry.observations_to_records import MOST_LINES, level_of, levels_of, line_of
 from engine.telemetry.own_time import OwnTime
+from engine.telemetry.probe_failures import CheckFailures
 from engine.telemetry.provenance import Provenance
 from engine.telemetry.records import LogRecord, Point, Span
 from engine.telemetry.samples import USERS as USERS
@@ -147,6 +148,8 @@ class SlidingWindow:
         self._alerts = FiringAlerts(names)
         self._listens_ms = 0
         """Since when somebody follows what is seen here."""
+        self.check_failures = CheckFailures()
+        """Why the probe and the health checks fail now."""
         self.own_time = OwnTime()
         """Whether this agent was in time itself."""
         self.provenance = self.hearsay = Provenance()
@@ -190,6 +193,7 @@ class SlidingWindow:
                 self._add_link(seen)
             case HealthSeen():
                 if self._add_to(self._health, seen):
+                    self.check_failures.note(seen)
                     self._add_answer(seen)
             case LogSeen():
                 self._add_lines(seen)
@@ -236,6 +240,7 @@ class SlidingWindow:
             self.late_dropped += 1
         else:
             series.excuses_lateness = self.own_time.is_short(seen.at_ms)
+            self.check_failures.note(seen)
             self._add_page(link, series)
             if self._first_ms is None:
                 self._first_ms = seen.at_ms

@@ -51,3 +51,5 @@ class Asked(msgspec.Struct, frozen=True):
     server: Server | None = None
     host: str = ""
     """As which name the page is asked, where its address has none."""
+    ca_file: str = ""
+    verify_tls: bool = True
