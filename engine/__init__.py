@@ -2,4 +2,6 @@
 
 from engine.former_names import install
 
+VERSION = "0.1.0"
+
 install()

@@ -33,6 +33,7 @@ class Domain(StrEnum):
     STREAM = "incident-commander/1/stream"
     PLACE = "incident-commander/1/place"
     REPORT = "incident-commander/1/report"
+    NODE_STATUS = "incident-commander/1/node-status"
 
 
 class KeyFileError(ValueError):

@@ -6,13 +6,14 @@ certificate lasts, and unknown goes back to the council. Nothing is repeated bli
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
 import structlog
 
-from engine.actuator.journal import Journal, JournalEntry, Progress
+from engine.actuator.journal import FreezeState, Journal, JournalEntry, Progress
 from engine.actuator.orders_and_limits import (
     LAPSED,
     Conditions,
@@ -23,12 +24,12 @@ from engine.actuator.orders_and_limits import (
     steps_of,
 )
 from engine.clock import Clock
-from engine.cluster.constitution import law_of
+from engine.cluster.constitution import amendments_of, law_of
 from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.genesis import Genesis
 from engine.cluster.policy import Rules
 from engine.cluster.policy_in_force import Law, founding_law
-from engine.codec import NO_DIGEST, Malformed, decode, digest_of
+from engine.codec import NO_DIGEST, Malformed, decode, digest_of, encode
 from engine.ports import ActionKey, Executor, Report
 from engine.signing import Domain, Verifier
 from engine.telemetry.shortening import in_the_middle
@@ -42,6 +43,7 @@ from engine.vocabulary import (
     Operation,
     OutcomeKind,
     Policy,
+    Post,
     Repair,
     Signed,
     Submission,
@@ -58,6 +60,8 @@ MAX_AHEAD_MS = 600_000
 """Of an operator's clock, by which words of freezing and thawing are numbered."""
 MAX_HELD = 64
 """Steps that something holds back, of which it is known what was said about them."""
+MAX_REFUSALS = 64
+"""Refused freezes and unfreezes that are remembered as logged."""
 SCATTERED = "its services stand at several places, and no hands reach them all"
 
 log = structlog.get_logger()
@@ -104,6 +108,7 @@ class Actuator:
         self._one_at_a_time = asyncio.Lock()
         self._retry_s = retry_s
         self._last_refusal = ""
+        self._refused: deque[bytes] = deque(maxlen=MAX_REFUSALS)
         self._held: dict[ActionKey, str] = {}
         """What the council was told of steps that may not be done now."""
         self.another_fleet = asyncio.Event()
@@ -132,6 +137,11 @@ class Actuator:
     def is_frozen(self) -> bool:
         """Whether an operator has stopped all automation."""
         return self._journal.frozen
+
+    @property
+    def freeze_state(self) -> FreezeState:
+        """The freeze state with its counter and the signed freeze."""
+        return self._journal.freeze_state
 
     @property
     def fleet(self) -> Manifest:
@@ -327,38 +337,112 @@ class Actuator:
         Returns:
             ``frozen`` or ``thawed``, or ``refused: ...`` with the reason.
         """
+        return self._switch(raw, self._apply_command)
+
+    def catch_up(self, raw: bytes) -> str:
+        """Apply the newest freeze or unfreeze of the ledger, which may be from an earlier epoch.
+
+        Returns the same as ``freeze_or_thaw``.
+        """
+        return self._switch(raw, self._apply_missed)
+
+    def adopt_freeze(self, raw: bytes) -> str:
+        """Apply a freeze that a peer passes on, if it is newer than the last freeze or unfreeze here.
+
+        An operator or a node may have signed it. Returns the same as ``freeze_or_thaw``.
+        """
+        return self._switch(raw, self._apply_adopted)
+
+    def _switch(self, raw: bytes, apply: Callable[[Signed, Submission], None]) -> str:
+        """Call ``apply``, which raises ``Malformed`` to refuse, and log the change or the refusal."""
+        before = self._journal.freeze_state
         try:
             signed = decode(raw, Signed)
             submission = decode(signed.payload, Submission)
+            apply(signed, submission)
         except Malformed as error:
+            # Peers and the engine repeat a command, so each refusal is logged once.
+            if (refused := digest_of("refused", raw, str(error).encode())) not in self._refused:
+                self._refused.append(refused)
+                log.warning("freeze_command_refused", why=str(error), frozen=before.frozen)
             return f"refused: {error}"
-        key = self._genesis.operators.get(submission.author)
-        if key is None or submission.cluster != self._genesis.cluster:
-            return "refused: not signed by an operator of this cluster"
-        if not self._verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature):
-            return "refused: the signature does not verify"
-        if not self._law.lets(submission.author, Duty.RESPOND):
-            return "refused: it takes another duty than this operator has"
-        # Whoever may freeze shall not do so for ever, by a number that no thaw can be above.
-        latest = self._clock.unix_ms() + MAX_AHEAD_MS
+        after = self._journal.freeze_state
+        answer = "frozen" if after.frozen else "thawed"
+        if after != before:
+            log.warning(answer, by=submission.author)
+        return answer
+
+    def _apply_command(self, signed: Signed, submission: Submission) -> None:
+        self._require_operator(signed, submission, self._genesis.epoch)
         match submission.operations:
             case (Frozen(),):
-                word = digest_of("freeze", signed.payload)
-                if not self._journal.freeze(min(submission.counter, latest), word):
-                    return "refused: obeyed and thawed before; freeze anew"
+                self._freeze(signed, submission)
             case (Thawed(),):
                 # The log keeps every thaw: one sent again by somebody else must not take.
                 if submission.epoch != self._genesis.epoch:
-                    return "refused: of another epoch"
-                if submission.counter > latest:
-                    return "refused: your clock is ahead of the actuator's; set it, and thaw anew"
-                if not self._journal.thaw(submission.counter):
-                    return "refused: older than the last word"
+                    raise Malformed("of another epoch")
+                self._unfreeze(submission)
             case _:
-                return "refused: neither a freeze nor a thaw"
-        answer = "frozen" if self._journal.frozen else "thawed"
-        log.warning(answer, by=submission.author)
-        return answer
+                raise Malformed("neither a freeze nor a thaw")
+
+    def _apply_missed(self, signed: Signed, submission: Submission) -> None:
+        match submission.operations:
+            case (Frozen(),):
+                # A freeze is fail-safe, so it holds even if its operator was revoked later.
+                self._require_operator(signed, submission, self._known_epoch(submission))
+                self._freeze(signed, submission)
+            case (Thawed(),):
+                # A revoked key could sign for an old epoch at any time, so it unfreezes nothing.
+                self._require_operator(signed, submission, self._genesis.epoch)
+                state = self._journal.freeze_state
+                if state.frozen or submission.counter > state.counter:
+                    self._unfreeze(submission)
+            case _:
+                raise Malformed("neither a freeze nor a thaw")
+
+    def _apply_adopted(self, signed: Signed, submission: Submission) -> None:
+        if [type(it) for it in submission.operations] != [Frozen]:
+            raise Malformed("a node can pass on a freeze, but not an unfreeze")
+        node = amendments_of(self._genesis).posts.get(submission.author)
+        if node is not None and node.post is Post.HANDS:
+            self._require_signature(signed, submission, node.public_key)
+        else:
+            self._require_operator(signed, submission, self._genesis.epoch)
+        # With a capped counter, a freeze from the far future would return after every unfreeze.
+        if submission.counter > self._latest_counter():
+            raise Malformed(f"the clock of {submission.author} is more than ten minutes ahead")
+        if submission.counter > self._journal.freeze_state.counter:
+            self._freeze(signed, submission)
+
+    def _known_epoch(self, submission: Submission) -> int:
+        return min(max(submission.epoch, 0), self._genesis.epoch)
+
+    def _require_operator(self, signed: Signed, submission: Submission, epoch: int) -> None:
+        key = self._constitutions[epoch].operators.get(submission.author)
+        self._require_signature(signed, submission, key)
+        if not self._laws[epoch].lets(submission.author, Duty.RESPOND):
+            raise Malformed("it takes another duty than this operator has")
+
+    def _require_signature(self, signed: Signed, submission: Submission, key: bytes | None) -> None:
+        if key is None or submission.cluster != self._genesis.cluster:
+            raise Malformed("not signed by an operator of this cluster")
+        if not self._verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature):
+            raise Malformed("the signature does not verify")
+
+    def _latest_counter(self) -> int:
+        """Return the highest counter that is accepted, so that no freeze outranks every later unfreeze."""
+        return self._clock.unix_ms() + MAX_AHEAD_MS
+
+    def _freeze(self, signed: Signed, submission: Submission) -> None:
+        counter = min(submission.counter, self._latest_counter())
+        if not self._journal.freeze(counter, digest_of("freeze", signed.payload), encode(signed)):
+            raise Malformed("obeyed and thawed before; freeze anew")
+
+    def _unfreeze(self, submission: Submission) -> None:
+        if submission.counter > self._latest_counter():
+            raise Malformed("your clock is ahead of the actuator's; set it, and thaw anew")
+        if not self._journal.thaw(submission.counter):
+            raise Malformed("older than the last word")
 
 
 def _explained(key: ActionKey, why: str) -> Explained:

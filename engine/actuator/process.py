@@ -11,6 +11,7 @@ import structlog
 from engine.actuator.actuator import Actuator
 from engine.actuator.executors import open_hands
 from engine.actuator.freeze_socket import serve_freeze_socket
+from engine.actuator.freeze_sync import FreezeSync
 from engine.actuator.freeze_tcp import serve_freeze_port
 from engine.actuator.journal import Journal
 from engine.bus.nats import NatsBus, reach_bus, show_bus_key
@@ -115,7 +116,8 @@ async def _work(
             submitter.speak_in(charter)
         submitter.on_charter = lambda began: actuator.begin(began.charter)
         ordered.reached_by(submitter)
-        await until(actuator.retired, obey_orders(actuator, bus, submitter))
+        sync = FreezeSync(actuator, ACTUATOR, signer, Ed25519Verifier(), bus)
+        await until(actuator.retired, obey_orders(actuator, bus, submitter, sync))
     finally:
         await bus.close()
 
@@ -129,7 +131,9 @@ def _freeze_listener(
     return serve_freeze_port(abroad.door, actuator.freeze_or_thaw, signer)
 
 
-async def obey_orders(actuator: Actuator, bus: NatsBus, submitter: Submitter) -> None:
+async def obey_orders(
+    actuator: Actuator, bus: NatsBus, submitter: Submitter, sync: FreezeSync | None = None
+) -> None:
     """Carry out what agents bring, one order after the other, and report on it."""
     orders: asyncio.Queue[bytes] = asyncio.Queue(MAX_ORDERS)
 
@@ -140,12 +144,21 @@ async def obey_orders(actuator: Actuator, bus: NatsBus, submitter: Submitter) ->
             orders.put_nowait(payload)
 
     async def obey() -> None:
+        await check_freeze()
         await actuator.settle()
         while True:
-            await actuator.obey(await orders.get())
+            order = await orders.get()
+            await check_freeze()
+            await actuator.obey(order)
+
+    async def check_freeze() -> None:
+        if sync is not None:
+            await sync.wait_until_current()
 
     await bus.subscribe("certificate.*", take)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(submitter.run())
         tasks.create_task(actuator.retire())
+        if sync is not None:
+            tasks.create_task(sync.run())
         tasks.create_task(obey())

@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from engine.cli.doctor_ledger import ledger_faults
+from engine.cli.engine_state import read_state
 from engine.cli.finding import Finding, Status
+from engine.cli.node_report import node_findings, paging_finding
 from engine.codec import Malformed
 from engine.paths import RunPaths
 from engine.places.enrolment import server_at
@@ -14,13 +16,11 @@ from engine.places.spreading import HERE, losses
 from engine.process.instance_lock import is_taken
 from engine.process.supervisor import read_states
 from engine.service.teller_client import orders_of
-from engine.stream.connection import LinkEvent, Received, Waiting
 from engine.stream.runs import Place, live_runs
 from engine.stream.state import Health, ScreenState, ServiceRow, SourceRow
 from engine.telemetry.source_register import STRANGE
 from engine.vocabulary import AgentId, AuthorId
 
-ANSWER_WITHIN_S = 5.0
 SERVERS = 3
 """Of the bus, of which any one may be lost."""
 STATUSES = {
@@ -41,7 +41,7 @@ def newest_run() -> Path | None:
 
 def examine_run(root: Path) -> Iterator[Finding]:
     """Ask the engine of the run at ``root`` what it hears, and who could act and be told."""
-    state, why = asyncio.run(_shown(root))
+    state, why = asyncio.run(read_state(Place(root)))
     if state is None:
         mend = f"main.py engine --run-dir {root}"
         yield Finding("engine", Status.MISSING, f"{root}: {why or 'no answer'}", mend)
@@ -57,32 +57,21 @@ def examine_run(root: Path) -> Iterator[Finding]:
     yield from _swarm(state)
     yield from _losses(state, paths)
     yield from _actuator(paths)
+    yield from node_findings(state)
     yield _told(paths)
+    yield from _paging(state, paths)
 
 
-async def _shown(root: Path) -> tuple[ScreenState | None, str]:
-    """What the engine shows, or why it cannot be asked."""
-    states: asyncio.Queue[ScreenState] = asyncio.Queue()
-    reasons = [""]
-
-    def take(event: LinkEvent) -> None:
-        if isinstance(event, Received):
-            states.put_nowait(event.snapshot.state)
-        elif isinstance(event, Waiting):
-            reasons.append(event.reason)
-
-    following = asyncio.create_task(Place(root).link(take).run())
+def _paging(state: ScreenState, paths: RunPaths) -> Iterator[Finding]:
+    """Report whether the loss of the engine's host pages anybody."""
+    if paths.apart is not None or not paths.settings.exists():
+        return  # A deployment on AWS has alarms of its own, and the demonstration needs none.
     try:
-        async with asyncio.timeout(ANSWER_WITHIN_S):
-            while True:
-                state = await states.get()
-                if state.swarm is not None:
-                    return state, ""
-    except TimeoutError:
-        return None, reasons[-1]
-    finally:
-        following.cancel()
-        await asyncio.wait([following])
+        orders = orders_of(paths)
+    except Malformed:
+        return  # Reported by ``_told``.
+    has_heartbeat = orders is not None and orders.tell is not None and orders.tell.heartbeat
+    yield paging_finding(state, has_heartbeat=has_heartbeat)
 
 
 def _source(row: SourceRow, now_ms: int) -> Finding:

@@ -2,6 +2,7 @@
 
 The operator's signed word goes straight to the actuator's own socket, which needs neither quorum nor
 bus. Then it goes to the log too, as far as that can be reached, so that agents and screens know.
+On a node, ``freeze`` is signed with the node's key and needs no engine (``engine.cli.freeze_nodes``).
 """
 
 import argparse
@@ -13,16 +14,23 @@ from engine.actuator.answer import Answer, read_answer
 from engine.actuator.freeze_socket import knock
 from engine.actuator.freeze_tcp import knock_far
 from engine.cli import CommandError
+from engine.cli.engine_state import read_state
+from engine.cli.freeze_confirmations import Confirmations, newest_constitution, print_confirmations
 from engine.cli.part import address
 from engine.cli.which_engine import add_which_engine, engine_named
 from engine.clock import SystemClock
+from engine.cluster.genesis import ACTUATOR
 from engine.cluster.genesis import read as read_genesis
+from engine.cluster.node_status import actuator_keys
 from engine.codec import Malformed
+from engine.consensus.clients import submission_in
 from engine.paths import RunPaths
+from engine.places.folders import places_here
 from engine.signing import Ed25519Verifier, KeyFileError
 from engine.stream.afar import Afar
 from engine.stream.commands import Operator
 from engine.stream.link import NotFound
+from engine.stream.state import NodeRole, ScreenState
 
 LOG_WITHIN_S = 5.0
 """The actuator has obeyed already: a log that cannot be reached shall not keep anybody waiting."""
@@ -47,9 +55,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Freeze or thaw, as the command was called."""
-    paths = engine_named(args)
+    node = _node_here(args)
+    if node is not None and args.run_dir is not None:
+        return _say_on_node(node, args)
+    try:
+        paths = engine_named(args)
+    except CommandError:
+        if node is None:
+            raise
+        return _say_on_node(node, args)
     if isinstance(paths, Afar):
-        return _say_afar(paths, args)
+        return _say_afar(paths, args, node)
     try:
         answer = asyncio.run(
             _say(
@@ -67,7 +83,34 @@ def run(args: argparse.Namespace) -> int:
     return 1 if answer.refused else 0
 
 
-def _say_afar(afar: Afar, args: argparse.Namespace) -> int:
+def _node_here(args: argparse.Namespace) -> list[Path] | None:
+    """Return the data directories of this host's nodes, unless the options name something else."""
+    if args.actuator or args.key or args.connect:
+        return None
+    if args.run_dir is not None:
+        return [args.run_dir.resolve()] if (args.run_dir / "place.json").exists() else None
+    return places_here() or None
+
+
+def _say_on_node(folders: list[Path], args: argparse.Namespace) -> int:
+    from engine.cli.freeze_nodes import freeze_from_node  # Only a node can load it.
+    from engine.places.membership import Papers
+
+    if args.command != "freeze":
+        raise CommandError(
+            "a node's key can freeze but not unfreeze. Run thaw on the engine's host or on an "
+            "operator's machine while the engine is up."
+        )
+    if len(folders) > 1:
+        choices = " or ".join(f"--run-dir {it}" for it in folders)
+        raise CommandError(f"this host is a node of several swarms; add {choices}", exit_code=2)
+    try:
+        return asyncio.run(freeze_from_node(Papers(RunPaths(folders[0]))))
+    except (Malformed, KeyFileError) as error:
+        raise CommandError(str(error)) from None
+
+
+def _say_afar(afar: Afar, args: argparse.Namespace, node: list[Path] | None) -> int:
     """Have the engine there pass the word on, to the actuator first and then to the log."""
     if args.actuator or args.key:
         raise CommandError(
@@ -78,10 +121,34 @@ def _say_afar(afar: Afar, args: argparse.Namespace) -> int:
     try:
         reply = asyncio.run(afar.say(lambda: say(now_ms)))
     except NotFound as error:
-        raise CommandError(str(error)) from None
+        if args.command != "freeze":
+            raise CommandError(str(error)) from None
+        if node is None:
+            raise CommandError(
+                f"{error}. The freeze is not confirmed. If the engine's host is down, "
+                "run `main.py freeze` on any node."
+            ) from None
+        print(f"{error}; freezing with this node's key instead.", file=sys.stderr)
+        return _say_on_node(node, args)
     word = "frozen" if args.command == "freeze" else "thawed"
     print(f"{word if reply.accepted else reply.reason} ({afar.known.url})", flush=True)
+    if reply.accepted:
+        asyncio.run(_confirm_afar(afar, frozen=args.command == "freeze"))
     return int(not reply.accepted)
+
+
+async def _confirm_afar(afar: Afar, *, frozen: bool) -> None:
+    """Print which nodes have confirmed to the engine."""
+
+    def result(state: ScreenState) -> dict[str, bool]:
+        nodes = (it for it in state.nodes.values() if it.role is NodeRole.NODE)
+        return {it.name: it.reachable and it.frozen == frozen for it in nodes}
+
+    state, why = await read_state(afar, lambda it: all(result(it).values()))
+    if state is None:
+        print(f"It is unknown which nodes confirmed: {why or 'no reply'}", file=sys.stderr)
+    elif nodes := result(state):
+        print_confirmations({"engine": True, **nodes}, frozen=frozen)
 
 
 async def _say(
@@ -101,7 +168,7 @@ async def _say(
     print(f"{answer.words} ({paths.root})", flush=True)
     if not answer.refused:
         try:
-            await _record(paths, operator, command.payload)
+            await _record(paths, operator, command.payload, frozen=freeze)
         except (TimeoutError, OSError, Malformed):
             print(
                 "The bus does not answer: this machine's actuator obeys, but agents, screens and other places "
@@ -111,17 +178,25 @@ async def _say(
     return answer
 
 
-async def _record(paths: RunPaths, operator: Operator, signed: bytes) -> None:
-    """Publish the word where hands elsewhere and the agents take it; whoever has it passes it on."""
+async def _record(paths: RunPaths, operator: Operator, signed: bytes, *, frozen: bool) -> None:
+    """Publish the command to the nodes and the agents, and print which nodes confirm it."""
     # There is one only where the run is. On a busy machine the import takes seconds, which are not the bus's.
     from engine.bus.nats import NatsBus
 
     async with asyncio.timeout(LOG_WITHIN_S):
         bus = await NatsBus.connect(paths.bus_credential(operator.name))
-        try:
+    try:
+        async with asyncio.timeout(LOG_WITHIN_S):
             # Hands at other places hear it at once, too, and need no quorum for it either.
             await bus.publish(f"freeze.{operator.name}", signed)
             await bus.publish(f"submit.{operator.name}", signed)
             await bus.flush()
-        finally:
-            await bus.close()
+        constitution = newest_constitution(paths)
+        if len(actuator_keys(constitution)) > 1:
+            confirmations = Confirmations(constitution)
+            await confirmations.listen(bus)
+            counter = submission_in(signed).counter
+            result = await confirmations.wait(frozen=frozen, counter=counter, known=ACTUATOR)
+            print_confirmations(result, frozen=frozen)
+    finally:
+        await bus.close()

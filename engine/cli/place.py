@@ -1,6 +1,7 @@
 """``main.py place``: other machines that the swarm looks after, each with eyes and hands of its own."""
 
 import argparse
+import sys
 from collections.abc import Iterator
 
 import msgspec
@@ -8,6 +9,8 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.adding_place import add_place
 from engine.cli.asking import Asking, run_errand
+from engine.cli.engine_state import read_state
+from engine.cli.node_report import move_warnings, node_table
 from engine.cli.order import fleet_order, have_ordered, standing_of, until_next_epoch
 from engine.cli.pause import seconds_in
 from engine.cli.spreading import move_agents, spread_agents
@@ -22,6 +25,8 @@ from engine.places.spreading import HERE
 from engine.settings import settings_of
 from engine.stream.afar import Afar
 from engine.stream.remembered import NO_NAME, is_name
+from engine.stream.runs import Place
+from engine.stream.state import ScreenState
 from engine.vocabulary import (
     AuthorId,
     Dismissed,
@@ -62,7 +67,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="what the swarm may do alone with what runs there: observe (default), ask or auto",
     )
     add_which_engine(add)
-    add_which_engine(actions.add_parser("list", help="which places there are, and what runs there"))
+    listing = actions.add_parser(
+        "list", help="list the nodes with last contact, version, freeze state and services"
+    )
+    listing.add_argument(
+        "--json", action="store_true", help="print a JSON array instead of a table"
+    )
+    add_which_engine(listing)
     move = actions.add_parser("move", help="a service runs at another place from now on")
     move.add_argument("service")
     move.add_argument("place", help="its name; 'engine' for the engine's own machine")
@@ -111,7 +122,7 @@ def run(args: argparse.Namespace) -> int:
             paths = where
             run_errand(lambda: add_place(paths, args))
         case "list":
-            run_errand(lambda: _list(Asking(where)))
+            run_errand(lambda: _list(where, as_json=args.json))
         case "spread":
             if not isinstance(where, RunPaths):
                 raise CommandError("place spread works on the engine's own machine", exit_code=2)
@@ -134,8 +145,22 @@ def _say(line: str) -> None:
 # --- those that there are ---------------------------------------------------------------------------
 
 
-async def _list(asking: Asking) -> None:
-    print("\n".join(in_words(await standing_of(asking))))
+async def _state_of(where: RunPaths | Afar) -> tuple[ScreenState | None, str]:
+    return await read_state(where if isinstance(where, Afar) else Place(where.root))
+
+
+async def _list(where: RunPaths | Afar, *, as_json: bool) -> None:
+    state, why = await _state_of(where)
+    if state is None:
+        raise CommandError(f"the engine does not answer: {why or 'no reply in time'}; is it up?")
+    if state.nodes and as_json:
+        print(msgspec.json.format(msgspec.json.encode([*state.nodes.values()]).decode()))
+    elif state.nodes:
+        print("\n".join(node_table(state.nodes, state.at_ms)))
+    elif as_json:
+        raise CommandError("this engine is too old to report its nodes; upgrade it, or omit --json")
+    else:
+        print("\n".join(in_words(await standing_of(Asking(where)))))
 
 
 def in_words(standing: LawStanding) -> Iterator[str]:
@@ -161,6 +186,9 @@ async def _move(where: RunPaths | Afar, service: str, place: str) -> None:
     if isinstance(where, RunPaths) and not _runs_at(where, fleet, service, twin, places[place]):
         look = "main.py join --look" if places[place] else "main.py connect"
         raise CommandError(f"{place} has not said that {service} runs there; on {place}: {look}")
+    state, _ = await _state_of(where)
+    for warning in move_warnings(service, place, fleet, state, asking.now_ms):
+        print(f"warning: {warning}", file=sys.stderr, flush=True)
     services = tuple(
         msgspec.structs.replace(it, place=places[place], bound="") if it.name == service else it
         for it in fleet.service
@@ -172,7 +200,7 @@ async def _move(where: RunPaths | Afar, service: str, place: str) -> None:
     wanted = msgspec.structs.replace(fleet, service=services, call=calls, permit=permits)
     ordered = await have_ordered(asking, fleet_order(standing, wanted), WITHIN_S)
     after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
-    _say(f"{service} runs at {place} from epoch {after.epoch} on; end what is left of it elsewhere")
+    _say(f"{service} runs at {place} from epoch {after.epoch} on; stop and disable the old copy")
 
 
 def _runs_at(paths: RunPaths, fleet: Manifest, service: str, twin: ServiceName, place: str) -> bool:

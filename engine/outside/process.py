@@ -25,7 +25,7 @@ from engine.telemetry.turns import Heard, Place
 from engine.teller.settings import LOOPBACK
 from engine.teller.situation import Situation
 
-__all__ = ["watch_from_outside"]
+__all__ = ["check_watched", "watch_from_outside"]
 
 PLACE = Place(0, 3)
 """It asks as often as each of three agents: every 18 seconds while all is well, and every six when not."""
@@ -36,8 +36,8 @@ MAX_MEMORY_BYTES = 64 << 10
 log = structlog.get_logger()
 
 
-async def watch_from_outside(watched: Watched, link: SwarmLink, clock: Clock) -> None:
-    """Watch until cancelled.
+def check_watched(watched: Watched) -> None:
+    """Check that the external monitor can start.
 
     Raises:
         Malformed: nobody would be told, or nothing could say whether this machine is cut off itself.
@@ -47,12 +47,21 @@ async def watch_from_outside(watched: Watched, link: SwarmLink, clock: Clock) ->
             "nobody is told of anything: write [tell] or [handover] into the settings of this machine "
             "(docs/outside.md)"
         )
-    others = others_of(watched)
-    if not others:
+    if not others_of(watched):
         raise Malformed(
             "nothing says whether this machine is cut off itself: name an address elsewhere that always answers: "
             "--also https://…"
         )
+
+
+async def watch_from_outside(watched: Watched, link: SwarmLink, clock: Clock) -> None:
+    """Watch until cancelled.
+
+    Raises:
+        Malformed: see ``check_watched``.
+    """
+    check_watched(watched)
+    others = others_of(watched)
     if urlsplit(watched.url).hostname in LOOPBACK:
         # As in a rehearsal; or the engine's settings name what only the engine's machine can ask.
         log.warning("asks_this_machine", remedy="name the address that customers use")

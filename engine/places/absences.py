@@ -45,8 +45,13 @@ class Absences:
 
     def acted(self, place: AuthorId, deed: ActedAlone) -> None:
         """A place has told what it did while it was cut off."""
-        self._did.setdefault(place, []).append(deed)
-        del self._did[place][:-8]
+        # A node repeats its report, and the outcome of an action may become known later.
+        others = [
+            it
+            for it in self._did.get(place, ())
+            if (it.service, it.at_ms) != (deed.service, deed.at_ms)
+        ]
+        self._did[place] = sorted([*others, deed], key=lambda it: it.at_ms)[-8:]
 
     def notices(self, now_ms: int) -> Iterator[str]:
         """What is news now, a line each."""
@@ -56,5 +61,6 @@ class Absences:
             since_ms = back_ms - away_ms - FRESH_MS  # Deeds have their place's own time.
             deeds = [it for it in self._did.get(place, ()) if it.at_ms >= since_ms]
             did = ", ".join(f"{it.repair} {it.service} ({it.outcome})" for it in deeds)
-            what = f"as the fleet permits: {did}" if did else "nothing"
-            yield f"{place} is heard again after {span(away_ms)}; meanwhile it did {what}"
+            # No report is no proof of no action: it needs a quorum, and may still be on its way.
+            what = f"; while cut off it used a permit: {did}" if did else ""
+            yield f"{place} is reachable again after {span(away_ms)}{what}"

@@ -17,12 +17,13 @@ from engine.codec import Malformed
 from engine.consensus.client import Submitter
 from engine.files import PRIVATE, replace_file
 from engine.ledger.charters import read_beginnings, read_charters
-from engine.outside.process import watch_from_outside
+from engine.outside.process import check_watched, watch_from_outside
 from engine.outside.target import Watched
 from engine.outside.telling import read_ways
 from engine.paths import RunPaths
 from engine.places.joining import Found
 from engine.places.membership import Papers
+from engine.places.node_info import publish_node_info
 from engine.places.permits import Heard
 from engine.process.instance_lock import stay_alone
 from engine.process.logging_setup import log_to_stderr
@@ -30,7 +31,7 @@ from engine.signing import Ed25519Verifier
 from engine.stream.link import NotFound
 from engine.vocabulary import AgentId, AuthorId, Operation
 
-__all__ = ["Watching", "outpost_at", "run_outpost", "watch_there"]
+__all__ = ["Watching", "check_watching", "outpost_at", "run_outpost", "watch_there"]
 
 RENEW_EVERY_S = 60.0
 REACH_WITHIN_S = 20.0
@@ -53,6 +54,16 @@ class Watching(msgspec.Struct, frozen=True):
 def watch_there(paths: RunPaths, watching: Watching) -> None:
     """Have the place at ``paths`` watch from outside from now on."""
     replace_file(_file(paths), msgspec.json.encode(watching), mode=PRIVATE)
+
+
+def check_watching(watching: Watching) -> None:
+    """Check that an external monitor could start with ``watching``, whose URL may still be empty.
+
+    Raises:
+        Malformed: it could not; the message names the missing option.
+    """
+    ways = read_ways(Path(watching.settings))
+    check_watched(Watched("", "", watching.url, Path(), ways, also=watching.also))
 
 
 def outpost_at(paths: RunPaths) -> Watching | None:
@@ -90,6 +101,7 @@ async def run_outpost(paths: RunPaths, watching: Watching) -> None:
         host=watching.host,
         also=watching.also,
     )
+    check_watched(watched)  # Before any contact, which the engine takes as proof that it runs.
     line = _Line(Papers(paths), genesis, clock)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(line.hold())
@@ -156,6 +168,9 @@ class _Line:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(submitter.run())
             tasks.create_task(self._speak(submitter))
+            tasks.create_task(
+                publish_node_info(bus, self._genesis.cluster, name, papers.signer, {})
+            )
             while True:
                 await asyncio.sleep(RENEW_EVERY_S)
                 await self._renew()

@@ -9,7 +9,9 @@ from functools import partial
 import structlog
 
 from engine.actuator.actuator import Actuator
+from engine.actuator.answer import read_answer
 from engine.actuator.executors import open_hands
+from engine.actuator.freeze_sync import FreezeSync
 from engine.actuator.journal import Journal
 from engine.actuator.process import LogOnceReached, obey_orders
 from engine.bus.nats import NatsBus, reach_bus
@@ -28,10 +30,12 @@ from engine.places.alone import Alone, OneAfterAnother
 from engine.places.hosting import Hosting
 from engine.places.joining import Found, Hosted
 from engine.places.membership import Papers
+from engine.places.node_info import publish_node_info
 from engine.places.permits import Heard
 from engine.places.reporter import Eyes
 from engine.process.instance_lock import stay_alone
 from engine.process.logging_setup import log_to_stderr
+from engine.process.release import release_running
 from engine.process.until import until
 from engine.resources.bindings import Kubernetes, on_this_machine
 from engine.settings import bound_in, settings_of
@@ -59,6 +63,7 @@ async def run_place(paths: RunPaths) -> None:
         KeyFileError: its key cannot be used.
     """
     log_to_stderr("place")
+    release_running()  # Cached now, before an upgrade can replace the files.
     await stay_alone(paths.actuator, "place", 0.0)
     papers, founding = Papers(paths), await constitution(paths)
     charters: Sequence[Genesis] = read_charters(paths.charters, founding[0], Ed25519Verifier())[1:]
@@ -166,7 +171,14 @@ async def _work(
     news, eyes = asyncio.Event(), Eyes(genesis.cluster, name, signer, clock)
     await bus.subscribe("freeze.*", lambda _, raw: _hear(actuator, raw))
     await bus.subscribe("news.*", lambda _, __: news.set())
-    work = [eyes.run(bus), _renew(papers, hosting, actuator, submitter, news, alone)]
+    sync = FreezeSync(actuator, name, signer, Ed25519Verifier(), bus)
+    sync.on_missed_unfreeze = news.set
+    resources = settings.resources if settings is not None else {}
+    work = [
+        eyes.run(bus),
+        _renew(papers, hosting, actuator, submitter, news, alone),
+        publish_node_info(bus, genesis.cluster, name, signer, resources),
+    ]
     if settings is not None:
 
         def see(seen: Observation) -> None:
@@ -189,7 +201,7 @@ async def _work(
         work.append(sources.run())
     async with asyncio.TaskGroup() as tasks:
         working = [tasks.create_task(it) for it in work]
-        await until(actuator.retired, obey_orders(actuator, bus, submitter))
+        await until(actuator.retired, obey_orders(actuator, bus, submitter, sync))
         for task in working:
             task.cancel()
 
@@ -220,9 +232,10 @@ async def _renew(
                 actuator.another_fleet.set()
             for began in read_beginnings(papers.paths.charters):
                 submitter.follow(began)
-            if (word := papers.last_welcome.word) not in (b"", obeyed):
+            word = papers.last_welcome.word
+            # A refused command is tried again: a clock or a missing epoch may be the reason.
+            if word not in (b"", obeyed) and not read_answer(actuator.catch_up(word)).refused:
                 obeyed = word
-                _hear(actuator, word)
         except (NotFound, Malformed, OSError) as error:
             # Whoever was removed hears no agent either, and is not cut off: no permission holds for him.
             alone.is_dismissed = isinstance(error, NotAdmitted) or alone.is_dismissed

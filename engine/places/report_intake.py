@@ -1,6 +1,6 @@
 """Takes in what places report over the bus: agents for their windows, the engine for its screens (a shell)."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import structlog
 
@@ -10,11 +10,11 @@ from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.genesis import Genesis
 from engine.codec import Malformed
 from engine.places.absences import Absences
-from engine.places.reports import ENGINE, Clocks, read_report, told
+from engine.places.reports import ENGINE, Clocks, read_report, statuses_in, told
 from engine.ports import Bus
 from engine.signing import Verifier
 from engine.telemetry.records import Point, Span
-from engine.telemetry.samples import Observation
+from engine.telemetry.samples import Observation, StatusSeen
 from engine.telemetry.source_register import Source, SourceRegister
 from engine.teller.situation import Away
 from engine.vocabulary import AuthorId
@@ -51,6 +51,8 @@ class ReportIntake:
         self._dropped: dict[AuthorId, int] = {}
         self._clocks = Clocks()
         self.absences = Absences()
+        self.on_report: Callable[[AuthorId, Sequence[StatusSeen]], None] | None = None
+        """Called for each valid report with its unfiltered service states."""
         self._refused = ""
 
     async def listen(self, bus: Bus) -> None:
@@ -98,6 +100,8 @@ class ReportIntake:
         for record in records:
             self._remember(record)
         self.absences.hear(report.author, now_ms)
+        if self.on_report is not None:
+            self.on_report(report.author, statuses_in(report))
         self.await_all()
         source = self._sources.get(report.author)
         if source is not None:

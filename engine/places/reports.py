@@ -36,6 +36,7 @@ __all__ = [
     "in_frames",
     "read_report",
     "signed_report",
+    "statuses_in",
     "without_moved",
 ]
 
@@ -160,6 +161,16 @@ def told(
     ]
     records: tuple[Point | Span, ...] = (*report.points, *report.spans)
     return seen, [*_records(records, here, report.said_ms / 1_000, behind_ms / 1_000)]
+
+
+def statuses_in(report: Report) -> list[StatusSeen]:
+    """Return the service states in ``report``, including those of services that belong to other nodes.
+
+    Raises:
+        Malformed: one of them cannot be read.
+    """
+    frames = [frame for frame in report.seen if frame[0] == _NUMBER[StatusSeen]]
+    return [it for it in _observations(frames) if isinstance(it, StatusSeen)]
 
 
 def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:

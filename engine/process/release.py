@@ -8,6 +8,8 @@ from functools import cache
 from pathlib import Path
 from typing import NoReturn
 
+from engine import VERSION
+
 _ROOT = Path(__file__).resolve().parents[2]
 _asked: list[bool] = []
 
@@ -24,6 +26,11 @@ def release_on_disk() -> str:
 def release_running() -> str:
     """The same as it was when this process first asked: at its start."""
     return release_on_disk()
+
+
+def version_running() -> str:
+    """Return the package version with the digest of the running source, as in ``0.1.0+3f2a9c01b7de``."""
+    return f"{VERSION}+{release_running()}"
 
 
 def ask_to_start_anew() -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from engine.cluster.fleet_manifest import Manifest
 from engine.council import Council, IncidentStatus, voting
 from engine.council.state import Incident, Proposal
 from engine.projection.operation_text import action_in_words, hypothesis_in_words
@@ -29,8 +30,10 @@ def proposal_to_show(incident: Incident, council: Council) -> Proposal | None:
     return attempt.live
 
 
-def commands_in_words(plan: Plan, resources: Mapping[str, Binding]) -> str:
-    """What a plan does, step by step, each with the very command that carries it out."""
+def commands_in_words(
+    plan: Plan, resources: Mapping[str, Binding], fleet: Manifest | None = None
+) -> str:
+    """Describe each step of a plan with its exact command, and its node if ``fleet`` has it on one."""
     steps = []
     for action in plan.actions:
         binding = resources.get(action.service)
@@ -38,9 +41,9 @@ def commands_in_words(plan: Plan, resources: Mapping[str, Binding]) -> str:
             exactly = action_by(binding, action) if binding is not None else ""
         else:
             exactly = turned_by(binding, action) or typed_by_hand(action)
-        steps.append(
-            f"{action_in_words(action)}: {exactly}" if exactly else action_in_words(action)
-        )
+        spec = fleet.spec(action.service) if fleet is not None else None
+        node = f" on node {spec.place}" if spec is not None and spec.place else ""
+        steps.append(f"{action_in_words(action)}{node}{f': {exactly}' if exactly else ''}")
     return ", then ".join(steps)
 
 
@@ -73,4 +76,4 @@ def would_do(incident: Incident, council: Council, resources: Mapping[str, Bindi
     diagnosis = incident.last_diagnosis
     if diagnosis is not None and diagnosis.hypotheses:
         sure += f", {hypothesis_in_words(diagnosis.hypotheses[0])}"
-    return f"would {commands_in_words(proposal.plan, resources)} ({sure})"
+    return f"would {commands_in_words(proposal.plan, resources, council.manifest)} ({sure})"

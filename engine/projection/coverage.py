@@ -37,7 +37,7 @@ def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> l
     never = [it for it in unknown if it.name not in bound and not it.place]
     # A fleet that starts, or an engine that does, has not been heard yet.
     awaited = window.watched_ms(now_ms) >= HEARD_WITHIN_MS
-    silent = [it for it in unknown if it.name in bound and awaited]
+    silent = [it for it in unknown if it.name in bound and not it.place and awaited]
     found = []
     if never:
         found.append(f"no status of {_named(never)}: nothing is configured that gives it")

@@ -28,6 +28,7 @@ def diff(old: ScreenState, new: ScreenState) -> Changes:
     sources, gone_sources = _changed_rows(old.sources, new.sources)
     questions, gone_questions = _changed_rows(old.questions, new.questions)
     beside, gone_beside = _changed_rows(old.beside, new.beside)
+    nodes, gone_nodes = _changed_rows(old.nodes, new.nodes)
     dropped_entries, entries = growth(old.timeline, new.timeline)
     dropped_batches, batches = growth(old.ledger, new.ledger)
     return Changes(
@@ -53,6 +54,8 @@ def diff(old: ScreenState, new: ScreenState) -> Changes:
         gone_questions=gone_questions,
         beside=beside,
         gone_beside=gone_beside,
+        nodes=nodes,
+        gone_nodes=gone_nodes,
     )
 
 
@@ -74,6 +77,7 @@ def apply(state: ScreenState, changes: Changes) -> ScreenState:
         sources=_merged(state.sources, changes.sources, changes.gone_sources),
         questions=_merged(state.questions, changes.questions, changes.gone_questions),
         beside=_merged(state.beside, changes.beside, changes.gone_beside),
+        nodes=_merged(state.nodes, changes.nodes, changes.gone_nodes),
     )
 
 

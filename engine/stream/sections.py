@@ -13,6 +13,7 @@ from engine.stream.state import (
     IncidentRow,
     LedgerRow,
     LinkRow,
+    NodeRow,
     QuestionRow,
     Row,
     ServiceRow,
@@ -43,6 +44,7 @@ class Section(IntEnum):
     SOURCES = 13
     QUESTIONS = 14
     BESIDE = 15
+    NODES = 16
 
 
 SINGLES: dict[Section, type[Row]] = {
@@ -59,6 +61,7 @@ TABLES: dict[Section, type[Row]] = {
     Section.SOURCES: SourceRow,
     Section.QUESTIONS: QuestionRow,
     Section.BESIDE: IncidentRow,
+    Section.NODES: NodeRow,
 }
 LISTS: dict[Section, type[Row]] = {
     Section.TIMELINE: TimelineEntry,

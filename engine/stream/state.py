@@ -303,6 +303,33 @@ class QuestionRow(Row, frozen=True):
     """What speaks for that service beside its name; empty for nothing."""
 
 
+class NodeRole(StrEnum):
+    """What a host does for the swarm."""
+
+    ENGINE = "engine"
+    NODE = "node"
+    MONITOR = "monitor"
+    """An external monitor, which has no services and no actuator."""
+
+
+class NodeRow(Row, frozen=True):
+    """One host: the engine's own, a node or an external monitor."""
+
+    name: str
+    role: NodeRole
+    reachable: bool
+    last_contact_ms: int
+    """Unix milliseconds, rounded down to five seconds; 0 if the engine knows of no contact."""
+    version: str
+    """The package version and a digest of the source; empty if the host has not reported it."""
+    frozen: bool | None
+    """The last state that its actuator reported; null if it has reported none."""
+    bus_server: bool
+    services: tuple[str, ...]
+    duplicates: tuple[str, ...]
+    """Services that were moved to another node and still run here."""
+
+
 class ScreenState(msgspec.Struct, frozen=True):
     """Everything a screen shows. ``engine.stream.fold`` changes it by deltas."""
 
@@ -329,3 +356,5 @@ class ScreenState(msgspec.Struct, frozen=True):
     """What waits for a person's answer, by the name that it is about; the first one first."""
     beside: dict[str, IncidentRow] = {}
     """Other incidents that are open, by key: each may have a plan of its own to approve. At most 8."""
+    nodes: dict[str, NodeRow] = {}
+    """The hosts of the swarm by name; ``engine`` is the engine's own."""

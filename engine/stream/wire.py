@@ -22,6 +22,7 @@ from engine.stream.state import (
     IncidentRow,
     LedgerRow,
     LinkRow,
+    NodeRow,
     QuestionRow,
     ScreenState,
     ServiceRow,
@@ -131,6 +132,8 @@ class Changes(msgspec.Struct, frozen=True, omit_defaults=True):
     gone_questions: tuple[str, ...] = ()
     beside: dict[str, IncidentRow] = {}
     gone_beside: tuple[str, ...] = ()
+    nodes: dict[str, NodeRow] = {}
+    gone_nodes: tuple[str, ...] = ()
 
     @property
     def only_time(self) -> bool:

@@ -135,7 +135,7 @@ class Source:
         if not self._spoke_ms and not self._fails:
             speaks, why = None, why or self.hint
         elif late:
-            why = why or "it has fallen silent"
+            why = why or "no data has arrived recently"
         loses = now_ms - self._lost_ms < NEWS_MS
         counted = (self._spoke_ms, self.taken, self.left_out)
         return SourceState(self.name, speaks, loses, *counted, why, self.unread, self.setting)

@@ -17,19 +17,20 @@ def notices(deed_ms: int) -> list[str]:
     absences.hear(DB1, 300_000)
     deed = ActedAlone(ServiceName("stock"), "restart-service", deed_ms, OutcomeKind.DONE)
     absences.acted(DB1, deed)
+    absences.acted(DB1, deed)  # A node repeats its report after each restart.
     return [*absences.notices(301_000)]
 
 
 def test_what_a_place_did_is_told_though_its_clock_is_a_minute_behind() -> None:
     (told,) = notices(220_000 - FRESH_MS)
 
-    assert told.endswith("meanwhile it did as the fleet permits: restart-service stock (done)")
+    assert told.endswith("while cut off it used a permit: restart-service stock (done)")
 
 
 def test_what_it_did_long_before_is_no_news() -> None:
     (told,) = notices(100_000)
 
-    assert told.endswith("meanwhile it did nothing")
+    assert told == "db1 is reachable again after 1 min 40 s"
 
 
 def test_people_are_told_what_is_not_watched_while_a_machine_is_silent() -> None:

@@ -25,7 +25,12 @@ async def test_a_freeze_that_was_missed_is_obeyed_once(monkeypatch: pytest.Monke
         paths=SimpleNamespace(charters=None),
         follow_names=lambda _: False,
     )
-    actuator = SimpleNamespace(constitutions=(None,), freeze_or_thaw=obeyed.append)
+
+    def catch_up(word: bytes) -> str:
+        obeyed.append(word)
+        return "frozen"
+
+    actuator = SimpleNamespace(constitutions=(None,), catch_up=catch_up)
     alone, hosting = SimpleNamespace(), SimpleNamespace(hosted=())
 
     renewing = asyncio.create_task(

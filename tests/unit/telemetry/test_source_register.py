@@ -28,7 +28,7 @@ def test_a_source_that_speaks_in_periods_is_missed_after_three_of_them() -> None
 
     assert source_rows(register, NOW_MS + 45_000)["Prometheus cpu"].health is Health.OK
     row = source_rows(register, NOW_MS + 45_001)["Prometheus cpu"]
-    assert (row.health, row.taken, row.why) == (Health.BROKEN, 1, "it has fallen silent")
+    assert (row.health, row.taken, row.why) == (Health.BROKEN, 1, "no data has arrived recently")
 
 
 def test_a_source_is_missed_in_time_though_the_clock_was_set_back() -> None:

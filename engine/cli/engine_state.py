@@ -1,0 +1,44 @@
+"""Reading an engine's screen state from a command."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+
+from engine.stream.afar import Afar
+from engine.stream.connection import LinkEvent, Received, Waiting
+from engine.stream.runs import Place
+from engine.stream.state import ScreenState
+
+__all__ = ["read_state"]
+
+TIMEOUT_S = 5.0
+
+
+async def read_state(
+    engine: Place | Afar, until: Callable[[ScreenState], bool] = lambda _: True
+) -> tuple[ScreenState | None, str]:
+    """Return the first state that satisfies ``until``, or the newest one when the time is up.
+
+    If no state arrives, return None and the reason.
+    """
+    newest: ScreenState | None = None
+    reason, done = "", asyncio.Event()
+
+    def take(event: LinkEvent) -> None:
+        nonlocal newest, reason
+        if isinstance(event, Waiting):
+            reason = event.reason
+        elif isinstance(event, Received) and event.snapshot.state.swarm and not done.is_set():
+            newest = event.snapshot.state
+            if until(newest):
+                done.set()
+
+    following = asyncio.create_task(engine.link(take).run())
+    try:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(TIMEOUT_S):
+                await done.wait()
+    finally:
+        following.cancel()
+        await asyncio.wait([following])
+    return newest, reason

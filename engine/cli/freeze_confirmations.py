@@ -1,0 +1,85 @@
+"""Which nodes have confirmed a freeze or an unfreeze."""
+
+import asyncio
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+
+from engine.cluster.genesis import Genesis
+from engine.cluster.genesis import read as read_genesis
+from engine.cluster.node_status import (
+    FREEZE_SUBJECT,
+    FreezeStatus,
+    actuator_keys,
+    node_name,
+    read_status,
+)
+from engine.codec import Malformed
+from engine.ledger.charters import read_charters
+from engine.paths import RunPaths
+from engine.ports import Bus
+from engine.signing import Ed25519Verifier
+from engine.vocabulary import AuthorId
+
+__all__ = ["Confirmations", "newest_constitution", "print_confirmations"]
+
+CONFIRM_TIMEOUT_S = 5.0
+REPEAT_EVERY_S = 0.25
+
+
+def newest_constitution(paths: RunPaths) -> Genesis:
+    """Return the configuration of the newest epoch that is proved in the data directory."""
+    return read_charters(paths.charters, read_genesis(paths.genesis), Ed25519Verifier())[-1]
+
+
+def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
+    """Print which nodes confirmed, and what to do about the others."""
+    confirmed = [name for name, has_confirmed in result.items() if has_confirmed]
+    unconfirmed = result.keys() - confirmed
+    print(f"confirmed by: {', '.join(sorted(confirmed)) or 'no node'}", flush=True)
+    if not unconfirmed:
+        return
+    print(f"NOT confirmed by: {', '.join(sorted(unconfirmed))}", flush=True)
+    advice = (
+        "A node that did not confirm is down, cut off or of an older release, and may still act. "
+        "To be sure, run `main.py freeze` on it."
+        if frozen
+        else "A node that did not confirm may still be frozen. It unfreezes when it reaches the engine; "
+        "check with `main.py place list`."
+    )
+    print(advice, file=sys.stderr)
+
+
+class Confirmations:
+    """The signed freeze states that actuators publish while a command waits."""
+
+    def __init__(self, constitution: Genesis) -> None:
+        """Expect a state from each actuator of ``constitution``."""
+        self._constitution = constitution
+        self.statuses: dict[AuthorId, FreezeStatus] = {}
+
+    async def listen(self, bus: Bus) -> None:
+        """Collect states from now on."""
+        await bus.subscribe(f"{FREEZE_SUBJECT}.*", self._receive)
+
+    def _receive(self, _subject: str, payload: bytes) -> None:
+        with suppress(Malformed):  # An invalid status confirms nothing.
+            status = read_status(payload, FreezeStatus, self._constitution, Ed25519Verifier())
+            self.statuses[status.author] = status
+
+    def result(self, *, frozen: bool, counter: int) -> dict[str, bool]:
+        """Return for each actuator whether it has confirmed the command with this counter."""
+        return {
+            node_name(author): author in self.statuses
+            and self.statuses[author].confirms(frozen=frozen, counter=counter)
+            for author in actuator_keys(self._constitution)
+        }
+
+    async def wait(self, *, frozen: bool, counter: int, known: AuthorId) -> dict[str, bool]:
+        """Return the result when it is complete or the time is up; ``known`` has confirmed directly."""
+        deadline_s = asyncio.get_running_loop().time() + CONFIRM_TIMEOUT_S
+        while True:
+            result = self.result(frozen=frozen, counter=counter) | {node_name(known): True}
+            if all(result.values()) or asyncio.get_running_loop().time() >= deadline_s:
+                return result
+            await asyncio.sleep(REPEAT_EVERY_S)

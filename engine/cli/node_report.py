@@ -1,0 +1,126 @@
+"""What ``place list``, ``place move`` and ``doctor`` print about nodes (pure)."""
+
+from collections.abc import Iterator, Mapping
+
+from engine.account.words import span
+from engine.cli.finding import Finding, Status
+from engine.cluster.fleet_manifest import Manifest
+from engine.stream.state import NodeRole, NodeRow, ScreenState
+
+__all__ = ["move_warnings", "node_findings", "node_table", "paging_finding"]
+
+ENGINE = "engine"
+HEADINGS = ("NODE", "ROLE", "LAST CONTACT", "VERSION", "FROZEN", "BUS SERVER", "SERVICES")
+RECENT_MS = 10_000
+"""Contact times are rounded down to five seconds."""
+
+
+def node_table(rows: Mapping[str, NodeRow], now_ms: int) -> Iterator[str]:
+    """Return the lines of ``place list``."""
+    table = [HEADINGS, *(_cells(row, now_ms) for row in rows.values())]
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for cells in table:
+        yield "  ".join(map(str.ljust, cells, widths)).rstrip()
+    for row in rows.values():
+        for service in row.duplicates:
+            yield f"warning: {_duplicate(service, row)}; stop and disable it there"
+
+
+def _cells(row: NodeRow, now_ms: int) -> tuple[str, ...]:
+    frozen = {True: "yes", False: "no", None: "unknown"}[row.frozen]
+    if row.role is NodeRole.MONITOR:
+        frozen = "-"
+    elif row.frozen is not None and not row.reachable:
+        frozen += " (last known)"
+    contact = _last_contact(row, now_ms)
+    return (
+        row.name,
+        row.role,
+        contact if row.reachable else f"{contact} (unreachable)",
+        row.version or "unknown",
+        frozen,
+        "yes" if row.bus_server else "no",
+        ", ".join(row.services) or "-",
+    )
+
+
+def _last_contact(row: NodeRow, now_ms: int) -> str:
+    if not row.last_contact_ms:
+        return "never" if row.role is NodeRole.MONITOR else "none since the engine started"
+    age_ms = now_ms - row.last_contact_ms
+    return "now" if age_ms < RECENT_MS else f"{span(age_ms)} ago"
+
+
+def _duplicate(service: str, row: NodeRow) -> str:
+    runs = "runs" if row.reachable else "ran at the last contact"
+    return f"{service} was moved, but a second copy {runs} on {row.name}"
+
+
+def node_findings(state: ScreenState) -> Iterator[Finding]:
+    """Report second copies, freeze states that differ from the fleet's, and the external monitors."""
+    frozen = state.swarm is not None and state.swarm.frozen
+    for row in state.nodes.values():
+        for service in row.duplicates:
+            fix = f"on {row.name}: stop and disable {service}"
+            yield Finding("node", Status.WARN, _duplicate(service, row), fix)
+        if row.role is NodeRole.MONITOR:
+            yield _monitor(row, state.at_ms)
+        elif row.frozen and not frozen:
+            detail = f"{row.name} is still frozen, but the fleet is not: nothing is fixed there"
+            fix = "main.py thaw" if row.reachable else f"reconnect {row.name}; it then unfreezes"
+            yield Finding("node", Status.MISSING, detail, fix)
+        elif frozen and not row.frozen:
+            detail = f"the fleet is frozen, but {row.name} has not confirmed that and may still act"
+            yield Finding("node", Status.WARN, detail, f"on {row.name}: main.py freeze")
+
+
+def _monitor(row: NodeRow, now_ms: int) -> Finding:
+    name = f"external monitor {row.name}"
+    if row.reachable:
+        return Finding("monitor", Status.OK, f"{name} is running")
+    if row.last_contact_ms:
+        detail = f"{name} is silent; last contact {_last_contact(row, now_ms)}"
+        return Finding("monitor", Status.WARN, detail, f"on {row.name}: main.py join")
+    fix = f"on {row.name}: main.py join --outside --config FILE (docs/outside.md)"
+    return Finding("monitor", Status.WARN, f"{name} is enrolled but has never run", fix)
+
+
+def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> Finding:
+    """Report whether anybody is paged while the engine's host, and so the notifier, is down."""
+    monitors = (it for it in state.nodes.values() if it.role is NodeRole.MONITOR and it.reachable)
+    pagers = [f"external monitor {it.name}" for it in monitors]
+    if has_heartbeat:
+        pagers.append("the service that receives the heartbeat")
+    if pagers:
+        detail = f"if the engine's host goes down, you are notified by {' and '.join(pagers)}"
+        return Finding("paging", Status.OK, detail)
+    return Finding(
+        "paging",
+        Status.WARN,
+        "nobody would be paged while the engine's host is down",
+        "set [tell] heartbeat = true (docs/telling.md), or run an external monitor (docs/outside.md)",
+    )
+
+
+def move_warnings(
+    service: str, target: str, fleet: Manifest, state: ScreenState | None, now_ms: int
+) -> Iterator[str]:
+    """Return the reasons why moving ``service`` to ``target`` may leave two copies."""
+    old = next(it.place or ENGINE for it in fleet.service if it.name == service)
+    if old == target:
+        return
+    row = state.nodes.get(old) if state is not None else None
+    if row is None:
+        yield f"the engine does not report whether {old} is reachable."
+    elif not row.reachable:
+        yield (
+            f"{old} is unreachable (last contact: {_last_contact(row, now_ms)}). "
+            f"{service} may still run there, and {old} learns of the move only when it is back."
+        )
+    until_ms = max((it.until_ms for it in fleet.permit if it.service == service), default=0)
+    if until_ms > now_ms:
+        yield (
+            f"{old} holds a permit to restart {service} while it is cut off, for another "
+            f"{span(until_ms - now_ms)}. Until {old} learns of the move, it restarts a copy that you kill. "
+            f"Stop and disable {service} there with its service manager."
+        )

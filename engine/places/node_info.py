@@ -1,0 +1,28 @@
+"""The task with which a node or an external monitor publishes its version and bindings."""
+
+import asyncio
+from collections.abc import Mapping
+
+import msgspec
+
+from engine.cluster.node_status import INFO_SUBJECT, NodeInfo, sign_status
+from engine.ports import Bus
+from engine.process.release import version_running
+from engine.resources.bindings import Binding
+from engine.signing import Signer
+from engine.vocabulary import AuthorId, Digest
+
+__all__ = ["publish_node_info"]
+
+PUBLISH_EVERY_S = 4.0
+
+
+async def publish_node_info(
+    bus: Bus, cluster: Digest, author: AuthorId, signer: Signer, resources: Mapping[str, Binding]
+) -> None:
+    """Publish until cancelled. A binding names the file that holds a password, never the password."""
+    bindings = {name: msgspec.json.encode(binding) for name, binding in resources.items()}
+    signed = sign_status(NodeInfo(cluster, author, version_running(), bindings), signer)
+    while True:
+        await bus.publish(f"{INFO_SUBJECT}.{author}", signed)
+        await asyncio.sleep(PUBLISH_EVERY_S)

@@ -1,0 +1,70 @@
+"""Three hosts in network namespaces: a freeze without the engine's host, a missed unfreeze, and a second copy."""
+
+import json
+import os
+import re
+import signal
+from typing import Any
+
+from tests.fleet.commands import by_hand, command
+from tests.fleet.test_five_places import Host, hosts, looks, pytestmark
+
+__all__ = ["hosts", "pytestmark"]
+
+
+def nodes(engine: Host) -> dict[str, dict[str, Any]]:
+    return {it["name"]: it for it in json.loads(engine.does("place", "list", "--json"))}
+
+
+def wait_until_frozen(engine: Host, *names: str) -> None:
+    def is_so() -> bool:
+        return all(
+            row["reachable"] and row["frozen"] is (name in names)
+            for name, row in nodes(engine).items()
+        )
+
+    by_hand(is_so, 120, f"only {names} to be frozen")
+
+
+def join(engine: Host, host: Host) -> None:
+    name = f"m{host.number}"
+    engine.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", "--may", "ask"))
+    engine.wait_for(name, "waiting for")
+    (token,) = re.findall(r"join (\S+)", engine.said(name))
+    host.start("join", *command("join", token, *looks(host), "--bus", f"{host.address}:8800"))
+    by_hand(lambda: nodes(engine).get(name, {}).get("services"), 120, f"services on {name}")
+
+
+def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: list[Host]) -> None:
+    engine, second, third, *_ = hosts
+    engine.does("connect", "fleet.toml", "--no-start", *looks(engine))
+    engine.start("engine", *command("engine", "--config", "fleet.toml"))
+    engine.wait_for("engine", "run folder")
+    engine.start("story", *command("console", "--plain"))
+    engine.wait_for("story", "swarm         ready", 120)
+    join(engine, second)
+    join(engine, third)
+    by_hand(lambda: all(it["bus_server"] for it in nodes(engine).values()), 120, "bus servers")
+    wait_until_frozen(engine)
+    assert "nobody would be paged" in engine.doctor()
+
+    engine.link("down")
+    by_hand(lambda: "confirmed by: m2, m3\n" in second.does("freeze"), 90, "both nodes to confirm")
+    assert "NOT confirmed by: engine" in second.said("does")
+    assert "not unfreeze" in second.does("thaw", codes=(1,))
+    engine.link("up")
+    wait_until_frozen(engine, "engine", "m2", "m3")
+    engine.wait_for("story", "frozen from node m2")
+
+    # The third host misses the unfreeze and the next epoch.
+    third.link("down")
+    assert "NOT confirmed by: m3" in engine.does("thaw")
+    by_hand(lambda: not nodes(engine)["m3"]["reachable"], 60, "m3 to be unreachable")
+    assert "m3 is still frozen" in engine.doctor()
+    engine.does("place", "move", "ledger", "m2")
+    third.link("up")
+    wait_until_frozen(engine)
+    by_hand(lambda: nodes(engine)["engine"]["duplicates"] == ["ledger"], 60, "the second copy")
+
+    os.kill(third.pid(), signal.SIGKILL)
+    engine.wait_for("story", "on node m3: supervisord restarts ledger", 120)
