@@ -1,10 +1,13 @@
 """``freeze`` on a node, which works while the engine's host is down."""
 
 import asyncio
+import logging
 import sqlite3
 import sys
 from collections.abc import Collection
 from contextlib import closing
+
+import structlog
 
 from engine.actuator.actuator import MAX_AHEAD_MS
 from engine.actuator.journal import Journal
@@ -32,8 +35,8 @@ from engine.vocabulary import Signed
 
 __all__ = ["NodeFreeze", "freeze_from_node"]
 
-CONNECT_TIMEOUT_S = 10.0
-"""Each bus server on a host that is down takes two seconds of it."""
+CONNECT_TIMEOUT_S = 15.0
+"""Each bus server on a host that is down takes up to five seconds of it."""
 
 
 class NodeFreeze:
@@ -116,6 +119,8 @@ async def freeze_from_node(papers: Papers) -> int:
     # Imported after the freeze is stored: on a busy host the import takes seconds.
     from engine.bus.nats import reach_bus
 
+    # The connection logs each server that it tries; the result below says what matters.
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             bus = await reach_bus(papers.paths, freeze.name)

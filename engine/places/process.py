@@ -94,7 +94,7 @@ async def _look_after(
             for charter in charters:
                 actuator.begin(charter)
             actuator.another_fleet.clear()
-            bus = await _reach(papers, hosting, len(charters))
+            bus = await _reach(papers, hosting)
             try:
                 heard = Heard(founding[0].agent_keys(), founding[0].f + 1, clock.unix_ms())
                 await bus.subscribe(
@@ -108,12 +108,12 @@ async def _look_after(
     return actuator.constitutions[1:]
 
 
-async def _reach(papers: Papers, hosting: Hosting, epoch: int) -> NatsBus:
+async def _reach(papers: Papers, hosting: Hosting) -> NatsBus:
     """The bus, wherever it is by now: the engine may have another port since this place was last there."""
     await hosting.follow(papers.last_welcome)
     while True:
         try:
-            await _ask(papers, hosting, epoch)
+            await _ask(papers, hosting)
         except (NotFound, Malformed, OSError) as error:
             log.info("engine_not_asked", why=str(error))
         try:
@@ -123,14 +123,17 @@ async def _reach(papers: Papers, hosting: Hosting, epoch: int) -> NatsBus:
             log.warning("bus_not_reached", at=papers.last_welcome.far.urls)
 
 
-async def _ask(papers: Papers, hosting: Hosting, epoch: int) -> tuple[Hosted, ...]:
-    """Get new papers, if there are any since ``epoch``, and do what they say; returns what was told of agents here.
+async def _ask(papers: Papers, hosting: Hosting) -> tuple[Hosted, ...]:
+    """Get new papers, if there are any, and do what they say; returns what was told of agents here.
 
     Raises:
         NotFound: the engine does not answer, or knows this place no more.
         Malformed: what it answers cannot be used.
     """
     hosted = hosting.hosted
+    # Counted in the file: an epoch that was learnt over the bus is in memory only, and ``freeze`` and a
+    # restart without the engine both depend on the file.
+    epoch = len(read_beginnings(papers.paths.charters))
     welcome = await papers.ask(
         *(Found(), SystemClock().unix_ms()),
         known_epoch=epoch,
@@ -226,7 +229,7 @@ async def _renew(
     obeyed = b""
     while True:
         try:
-            told = await _ask(papers, hosting, len(actuator.constitutions) - 1)
+            told = await _ask(papers, hosting)
             alone.is_dismissed = False
             if papers.follow_names(papers.last_welcome):
                 actuator.another_fleet.set()

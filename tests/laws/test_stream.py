@@ -35,6 +35,7 @@ from engine.stream.state import (
     Health,
     LedgerRow,
     LinkRow,
+    NodeRow,
     QuestionRow,
     ScreenState,
     ServiceRow,
@@ -141,6 +142,9 @@ states = st.builds(
         st.builds(SourceRow, names, st.sampled_from(Health), small, small, small, names)
     ),
     questions=_tables(st.builds(QuestionRow, names, names, names, names, names)),
+    nodes=_tables(
+        st.builds(NodeRow, last_contact_ms=st.integers(0, 1 << 50), name=names, version=names)
+    ),
     beside=_tables(st.sampled_from([it.incident for it in story() if it.incident is not None])),
     timeline=st.lists(
         st.builds(
@@ -219,6 +223,7 @@ def test_a_delta_frame_folds_in_either_form(old: ScreenState, new: ScreenState, 
 FIRST_WIDTHS = {
     "swarm": 14, "slo": 5, "drill": 4, "incident": 18, "services": 9, "links": 6, "agents": 11,
     "deploys": 20, "timeline": 6, "ledger": 5, "sources": 6, "questions": 5, "beside": 18,
+    "nodes": 9,
 }  # fmt: skip
 
 

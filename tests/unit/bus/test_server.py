@@ -24,7 +24,7 @@ def test_each_user_may_publish_under_his_own_name_only() -> None:
     for user, right in rights.items():
         if user != "engine":
             assert all(subject.split(".")[1] == user for subject in right.publish)
-    assert rights["actuator"].publish == ("submit.actuator",)
+    assert rights["actuator"].publish == ("submit.actuator", "frozen.actuator")
     assert rights["probe"].publish == ("submit.probe",)
     assert rights["engine"].publish == (
         *("submit.operator", "fetch.engine", "freeze.engine", "news.engine"),
