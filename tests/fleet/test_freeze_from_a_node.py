@@ -4,6 +4,7 @@ import json
 import os
 import re
 import signal
+from functools import partial
 from typing import Any
 
 from tests.fleet.commands import by_hand, command
@@ -26,6 +27,11 @@ def wait_until_frozen(engine: Host, *names: str) -> None:
     by_hand(is_so, 120, f"only {names} to be frozen")
 
 
+def knows_all_bus_servers(host: Host) -> bool:
+    (file,) = host.folder.glob("state/*/places/*/bus/welcome.json")
+    return len(json.loads(file.read_text())["far"]["servers"]) == 3
+
+
 def join(engine: Host, host: Host) -> None:
     name = f"m{host.number}"
     engine.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", "--may", "ask"))
@@ -45,6 +51,8 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
     join(engine, second)
     join(engine, third)
     by_hand(lambda: all(it["bus_server"] for it in nodes(engine).values()), 120, "bus servers")
+    for host in (second, third):
+        by_hand(partial(knows_all_bus_servers, host), 60, "each node to know the other")
     wait_until_frozen(engine)
     assert "nobody would be paged" in engine.doctor()
 
