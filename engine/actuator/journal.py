@@ -6,7 +6,7 @@ SQLite with synchronous=FULL: what a call returned has survived a SIGKILL at any
 import sqlite3
 from enum import StrEnum
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -45,6 +45,16 @@ class JournalEntry(msgspec.Struct, frozen=True):
     intended_ms: int
 
 
+class FreezeState(NamedTuple):
+    """Whether the actuator is frozen, and by which command."""
+
+    frozen: bool
+    counter: int
+    """The highest counter of all freezes and unfreezes that were applied."""
+    signed: bytes
+    """The signed freeze that is active; empty if there is none, or an older release stored it."""
+
+
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS steps (
     certificate BLOB NOT NULL, step INTEGER NOT NULL, undo INTEGER NOT NULL,
@@ -59,6 +69,7 @@ CREATE TABLE IF NOT EXISTS freeze (
 ) STRICT;
 INSERT OR IGNORE INTO freeze VALUES (1, 0, 0);
 CREATE TABLE IF NOT EXISTS freezes (word BLOB PRIMARY KEY) STRICT;
+CREATE TABLE IF NOT EXISTS signed_freeze (id INTEGER PRIMARY KEY CHECK (id = 1), signed BLOB NOT NULL) STRICT;
 """
 _COLUMNS = 'certificate, step, undo, "order", progress, outcome, generation, reason, intended_ms'
 
@@ -185,7 +196,15 @@ class Journal:
         (frozen,) = self._db.execute("SELECT frozen FROM freeze").fetchone()
         return bool(frozen)
 
-    def freeze(self, counter: int, word: bytes) -> bool:
+    @property
+    def freeze_state(self) -> FreezeState:
+        """The freeze state as other nodes are to see it."""
+        frozen, counter, signed = self._one(
+            "SELECT frozen, counter, (SELECT signed FROM signed_freeze) FROM freeze"
+        )
+        return FreezeState(bool(frozen), counter, signed if frozen and signed else b"")
+
+    def freeze(self, counter: int, word: bytes, signed: bytes = b"") -> bool:
         """Stop; whatever was said before, a new ``word`` takes.
 
         False, and nothing changed, when it was obeyed before and was thawed since: the log keeps every
@@ -193,6 +212,9 @@ class Journal:
         """
         if not self.frozen and self._one("SELECT 1 FROM freezes WHERE word=?", word):
             return False
+        before = self.freeze_state
+        if not before.frozen or counter > before.counter:
+            self._db.execute("INSERT OR REPLACE INTO signed_freeze VALUES (1, ?)", (signed,))
         self._db.execute(
             "UPDATE freeze SET frozen=1, counter=MAX(counter, ?)", (min(counter, MAX_COUNTER),)
         )

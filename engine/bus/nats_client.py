@@ -6,9 +6,12 @@ No other module touches those members. ``pyproject.toml`` allows only the releas
 
 import asyncio
 
-from nats.aio.client import Client
+from nats.aio.client import Client, Srv
 
 __all__ = ["NatsClient"]
+
+CONNECT_TIMEOUT_S = 5.0
+"""For TCP, TLS and the WebSocket handshake with one server."""
 
 CANCEL_AGAIN_S = 0.05
 
@@ -19,6 +22,12 @@ class NatsClient(Client):
     def use_public_key(self, nkey: str) -> None:
         """Send ``nkey`` with the signature. The library otherwise derives it with one more package."""
         self._public_nkey = nkey
+
+    async def _connect_to_server(self, s: Srv) -> None:
+        # The library has no connect timeout for WebSockets, so a host that drops packets would keep
+        # the client from the other servers for two minutes.
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            await super()._connect_to_server(s)
 
     async def close(self) -> None:
         """Close the connection, and drop the messages that no server can take any more."""

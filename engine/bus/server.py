@@ -204,24 +204,28 @@ def rights_of(agents: Sequence[str], operators: Sequence[str]) -> Mapping[str, R
                 *("ledger.*", "seen.*"),
             ),
         )
-    rights["actuator"] = Rights(("submit.actuator",), ("ordered.*", "certificate.*"))
+    rights["actuator"] = Rights(
+        ("submit.actuator", "frozen.actuator"), ("ordered.*", "certificate.*", "frozen.*")
+    )
     rights["probe"] = Rights(("submit.probe",), ("ordered.*",))
     followed = ("ledger.*", "head.*", "ordered.*")
     relayed = tuple(f"submit.{name_in_subject(operator)}" for operator in operators)
     rights["engine"] = Rights(
         (*relayed, *(f"{it}.engine" for it in ("fetch", "freeze", "news", "seen", "trouble"))),
-        (*followed, "status.*", "trace.*", "certificate.*", "seen.*"),
+        (*followed, "status.*", "trace.*", "certificate.*", "seen.*", "frozen.*", "node.*"),
     )
     for operator in operators:
-        rights[operator] = Rights((f"submit.{operator}", f"freeze.{operator}"), followed)
+        rights[operator] = Rights(
+            (f"submit.{operator}", f"freeze.{operator}"), (*followed, "frozen.*")
+        )
     return rights
 
 
 def rights_at(name: str) -> Rights:
     """What a machine may say and hear that is a place of the swarm."""
     return Rights(
-        (f"submit.{name_in_subject(name)}", f"seen.{name}"),
-        ("ordered.*", "certificate.*", "freeze.*", "head.*", "news.*", "trouble.*"),
+        (f"submit.{name_in_subject(name)}", f"seen.{name}", f"frozen.{name}", f"node.{name}"),
+        ("ordered.*", "certificate.*", "freeze.*", "head.*", "news.*", "trouble.*", "frozen.*"),
     )
 
 

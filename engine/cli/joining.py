@@ -22,7 +22,7 @@ from engine.places.folders import place_folder
 from engine.places.joining import Found, Welcome
 from engine.places.membership import Papers
 from engine.places.names import told_apart
-from engine.places.outside_watcher import Watching, watch_there
+from engine.places.outside_watcher import Watching, check_watching, watch_there
 from engine.settings import read_settings, with_bindings
 from engine.signing import Ed25519Signer
 from engine.stream.access import is_loopback
@@ -44,15 +44,16 @@ def become_place(word: str, args: argparse.Namespace) -> Papers:
         Malformed: it is no such word.
     """
     if args.outside:
-        _require_somebody(args.config)
+        _check_outside(args)
     invitation = read_invitation(word, "main.py place add")
     papers, once = _begun(invitation, args), Ed25519Signer.from_seed(invitation.seed)
     run_errand(lambda: _join(papers, once, args))
     return papers
 
 
-def _require_somebody(config: Path | None) -> None:
-    """Refuse to watch where nobody would hear of it."""
+def _check_outside(args: argparse.Namespace) -> None:
+    """Reject options with which the external monitor would not start, before it is enrolled."""
+    config: Path | None = args.config
     if config is None:
         raise CommandError(
             "who is told from here? write [tell] or [handover] into a file, and name it: --config outside.toml "
@@ -61,6 +62,7 @@ def _require_somebody(config: Path | None) -> None:
         )
     if not names_anybody(read_ways(config)):
         raise CommandError(f"{config}: nobody is told: write [tell] or [handover]", exit_code=2)
+    check_watching(Watching(args.url or "", str(config), also=tuple(args.also)))
 
 
 def look_again(papers: Papers, args: argparse.Namespace) -> None:
@@ -69,6 +71,8 @@ def look_again(papers: Papers, args: argparse.Namespace) -> None:
     Raises:
         CommandError: the engine does not answer, or does not know this place any more.
     """
+    if args.outside:
+        _check_outside(args)
     run_errand(lambda: _join(papers, None, args))
 
 
@@ -139,6 +143,7 @@ def _watch_outside(papers: Papers, welcome: Welcome, args: argparse.Namespace) -
         "" if args.url else promise.host,
         tuple(args.also),
     )
+    check_watching(watching)
     watch_there(papers.paths, watching)
     _say(f"this machine is {papers.known.person}; it watches {url} as customers do")
 

@@ -11,9 +11,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TextIO
 
+from engine import VERSION
+
 __all__ = ["INSTALLED", "NAME", "PACKAGE", "VERSION", "Renaming", "rename_output", "unsuitable"]
 
-VERSION = "0.1.0"
 
 INSTALLED = (Path(__file__).resolve().parents[2] / "__init__.py").exists()
 """Whether this is a wheel's copy: only there the whole tree is a package."""

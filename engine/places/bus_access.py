@@ -34,6 +34,8 @@ BUS = "nats"
 """The server's name among the engine's processes."""
 NEWS = "news.engine"
 """Tells places to ask for their papers anew."""
+NEWS_AT_LOOKS = (0, 4, 16)
+"""Counted from a change. It is repeated because the change may restart the server, which loses messages."""
 TROUBLE = "trouble.engine"
 TROUBLE_EVERY = 6
 """Looks between two words on that."""
@@ -51,7 +53,7 @@ async def keep_gate(
     has_trouble: Callable[[], bool],
 ) -> None:
     """Do so until cancelled; who watches from outside hears whether the swarm ``has_trouble`` that it tells of."""
-    told, looks = None, 0
+    told, looks, changed_at = None, 0, 0
     while True:
         now, before = constitution(), far_of(paths)
         try:
@@ -67,7 +69,8 @@ async def keep_gate(
             log.info("bus_lets_in", at=wanted.urls, callers=sorted(wanted.members))
         news = wanted, now.epoch, [hosted_at(paths, it) for it in amendments_of(now).posts]
         if news != told:
-            told = news
+            told, changed_at = news, looks
+        if looks - changed_at in NEWS_AT_LOOKS:
             await bus.publish(NEWS, b"")
         if looks % TROUBLE_EVERY == 0:
             await bus.publish(TROUBLE, b"1" if has_trouble() else b"0")

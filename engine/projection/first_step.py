@@ -45,12 +45,13 @@ def with_first_step(
         remedy = f"look at the log of {service}: it could not be started"
     elif window is not None and _is_gone(window, service, now_ms):
         binding = resources.get(service)
-        remedy = f"start {service}"
+        spec = council.manifest.spec(service)
+        remedy = f"start {service}" + (f" on node {spec.place}" if spec and spec.place else "")
         if isinstance(binding, LocalBinding):
             line = binding.resume_line if is_stopped(window, service) else binding.start_line
             remedy = f"{remedy}: {line}" if line else remedy
     elif lost is not None:
-        remedy = commands_in_words(lost.plan, resources)
+        remedy = commands_in_words(lost.plan, resources, council.manifest)
     elif alarm.service or not service:
         remedy = f"look at the log of {service}" if service else ""
     else:

@@ -117,7 +117,7 @@ def incident_row(
         hypotheses=tuple(hypothesis_in_words(hypothesis) for hypothesis in hypotheses),
         suspect=hypotheses[0].service if hypotheses else "",
         target=plan.actions[0].service if plan is not None and plan.actions else "",
-        plan=commands_in_words(plan, resources)
+        plan=commands_in_words(plan, resources, council.manifest)
         if plan is not None
         else _waiting(incident, council, window, now_ms),
         plan_digest=plan_digest(plan).hex() if plan is not None else "",

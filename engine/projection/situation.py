@@ -282,7 +282,7 @@ def _you(
         return
     proposal = proposal_to_show(incident, council)
     if proposal is not None and _is_put_to_people(incident, stage):
-        yield from _plan(proposal, resources)
+        yield from _plan(proposal, resources, council)
         if stage is Stage.ASKS:
             yield Fact("You can", f"approve it with a, refuse it with r, in: {CONSOLE}")
         else:
@@ -294,10 +294,10 @@ def _you(
     yield Fact("You can", f"{remedy}; all of it: {CONSOLE}" if remedy else f"look: {CONSOLE}")
 
 
-def _plan(proposal: Proposal, resources: Mapping[str, Binding]) -> Iterator[Fact]:
+def _plan(proposal: Proposal, resources: Mapping[str, Binding], council: Council) -> Iterator[Fact]:
     """A plan as somebody has to know it before he says yes."""
     plan = proposal.plan
     more = f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
-    yield Fact("Plan", commands_in_words(plan, resources))
+    yield Fact("Plan", commands_in_words(plan, resources, council.manifest))
     yield Fact("Reaches", f"{', '.join(plan.reached[:MOST_NAMED]) or 'nothing else'}{more}")
     yield Fact("Digest", plan_digest(plan).hex()[:12])

@@ -55,6 +55,7 @@ from engine.service.commit_naming import CommitNaming
 from engine.service.housekeeping import Housekeeping
 from engine.service.incident_logs import IncidentLogs
 from engine.service.message_trace import Trace
+from engine.service.node_monitor import NodeMonitor
 from engine.service.operator_commands import BackChannel, Knock
 from engine.service.reading_afar import Readings
 from engine.service.runbook_naming import RunbookNaming
@@ -163,6 +164,8 @@ class Engine:
             lambda: (self._council.genesis, self._council.manifest),
             *(verifier, clock, self._see_elsewhere, self._window.remember, self._register),
         )
+        self._nodes = NodeMonitor(paths, self._council, manifest, verifier, clock)
+        self._places.on_report = self._nodes.take_report
         self._snapshots = SnapshotKeeper(self._replay, self._store, self._projection.story)
         following = self._snapshots.start()
         self._window.follow(self._council.manifest)
@@ -240,6 +243,7 @@ class Engine:
                 self._tell_aws(tasks)
                 if self._paths.apart is None:
                     await self._places.listen(self._bus)
+                    tasks.create_task(self._nodes.run(self._bus, self._refresh_resources))
                     tasks.create_task(self._own_eyes.run(self._bus))
                     tasks.create_task(
                         keep_gate(
@@ -272,7 +276,8 @@ class Engine:
             if self._council.manifest.watched != fleet.watched:
                 self._another_fleet.set()
         for happening in happenings:
-            if isinstance(happening.operation, ActedAlone) and happening.kind != "ignored":
+            # Also when ignored: the node did act, even if the service has moved since.
+            if isinstance(happening.operation, ActedAlone):
                 self._places.absences.acted(happening.author, happening.operation)
             if isinstance(happening.operation, Frozen | Thawed) and happening.kind != "ignored":
                 self._writes.write(
@@ -303,10 +308,14 @@ class Engine:
             self._register.begin_anew()
             self._places.forget_all()
             self._settings = settings_of(self._paths)
-            self._projection.resources = self._settings.resources if self._settings else {}
+            self._refresh_resources()
             self._projection.questions.pages = self._settings.health if self._settings else {}
             if self._settings is not None:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
+
+    def _refresh_resources(self) -> None:
+        own = self._settings.resources if self._settings else {}
+        self._projection.resources = self._nodes.resources(own)
 
     async def _heed_answers(self) -> None:
         """Ask no more about names that people have said are none of theirs."""
@@ -362,6 +371,7 @@ class Engine:
             ).run()
 
     def _see(self, seen: Observation) -> None:
+        self._nodes.see(seen)
         seen = without_moved(seen, self._council.manifest, "")
         self._see_elsewhere(seen)
         self._own_eyes.see(seen)
@@ -452,7 +462,7 @@ class Engine:
                     *self._informer.notices,
                 ),
             )
-            self._shown = self._runbooks.shown(self._shown)
+            self._shown = self._nodes.shown(self._runbooks.shown(self._shown))
             if self._drills is not None:
                 self._shown = replace(self._shown, drill=self._drills.row)
             if self._deployer is not None:
@@ -576,7 +586,7 @@ class Engine:
             ledger, ledger_remedy = self._follower.fault or ("", "")
             await self._informer.tell(
                 replace(
-                    self._incident_logs.in_situation(situation),
+                    self._nodes.notified(self._incident_logs.in_situation(situation)),
                     ready=ready,
                     disk=folder.trouble,
                     make_room=folder.remedy,
