@@ -29,8 +29,6 @@ from engine.telemetry.service_names import ServiceNames
 from engine.toml_files import tables_in
 
 __all__ = [
-    "NAME_LINE",
-    "SERVICE_TABLE",
     "Spellings",
     "internal_name",
     "manifest_text",
@@ -50,9 +48,6 @@ OBJECTIVE = {
     "hold_ms": 5_000,
 }
 """What is promised where nobody says: 99 of 100 answers are good, and take a second at most."""
-SERVICE_TABLE = re.compile(r"^\[\[service\]\][^\n]*\n(?:(?!\[)[^\n]*(?:\n|\Z))*", re.MULTILINE)
-"""One service as it stands in the text of a settings file, for whoever changes a part and keeps the rest."""
-NAME_LINE = re.compile(r"^(name\s*=[^\n]*)", re.MULTILINE)
 Tables = dict[str, Any]
 
 

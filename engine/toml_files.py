@@ -1,6 +1,7 @@
 """TOML that people write, within what its reader takes in a second."""
 
 import re
+import stat
 import tomllib
 from pathlib import Path
 from typing import Any
@@ -8,6 +9,8 @@ from typing import Any
 from engine.bounded_files import text_in
 from engine.bounded_json import uncollected
 from engine.codec import Malformed
+from engine.files import replace_file
+from engine.text_encoding import encoding_of
 
 MAX_BYTES = 1 << 20
 """A fleet of 512 services, with two kilobytes for each and its calls."""
@@ -45,6 +48,25 @@ def toml_text(path: Path) -> str:
         Malformed: it is too long, or no text.
     """
     return text_in(path, MAX_BYTES, "leave out what is not needed")
+
+
+def replace_toml(path: Path, text: str) -> None:
+    """Write ``text`` to ``path``, keeping the encoding, line endings and permissions of an existing file.
+
+    Raises:
+        OSError: it cannot be written.
+    """
+    from engine.toml_editing import styled_like  # Loads tomlkit, which readers do not need.
+
+    try:
+        with path.open("rb") as file:
+            start, mode = file.read(MAX_BYTES), stat.S_IMODE(path.stat().st_mode)
+    except FileNotFoundError:
+        replace_file(path, text)
+        return
+    encoding = encoding_of(start)  # Its codec writes the byte-order mark.
+    styled = styled_like(text, start.decode(encoding, errors="replace"))
+    replace_file(path, styled.encode(encoding), mode=mode)
 
 
 @uncollected()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.codec import Malformed
-from engine.files import replace_file
+from engine.toml_files import replace_toml
 
 __all__ = ["check", "put"]
 
@@ -34,5 +34,5 @@ def check(text: str, file: Path, read: Callable[[Path], object] | None = None) -
 
 def put(file: Path, text: str) -> None:
     """Write ``text`` into ``file`` at once, and say so."""
-    replace_file(file, text)
+    replace_toml(file, text)
     print(f"wrote {file}", flush=True)

@@ -25,7 +25,7 @@ from engine.paths import RunPaths
 from engine.settings import Settings, read_settings, settings_of, with_bindings
 from engine.stream.runs import live_runs
 from engine.telemetry.service_names import ServiceNames
-from engine.toml_files import toml_text
+from engine.toml_files import replace_toml, toml_text
 from engine.vocabulary import ServiceName
 
 __all__ = ["add_arguments", "run"]
@@ -141,7 +141,7 @@ def call_service(
             line = f"aliases = {toml([alias])}"
             raise CommandError(f"{holder} has no [[service]] {known}: write {line} where it stands")
         check(text, holder, read_fleet if settings.fleet else None)
-        replace_file(holder, text)
+        replace_toml(holder, text)
         tell(f"wrote {holder}")
     elif taken != known or goes_by_it is None:
         raise CommandError(f"{alias} is {taken} already", exit_code=2)

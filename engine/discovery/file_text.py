@@ -1,13 +1,16 @@
 """The one file that ``main.py connect`` writes: short, and made to be edited by people (pure)."""
 
-import re
-import tomllib
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
 
+import tomlkit
+from tomlkit.items import Table
+
+from engine.codec import Malformed
 from engine.discovery.abilities import abilities
 from engine.discovery.from_prometheus import Metrics
-from engine.fleet_in_settings import NAME_LINE, SERVICE_TABLE, internal_name, toml
+from engine.fleet_in_settings import internal_name, toml
 from engine.orchestrators.found import Found, FoundCall, Promised, kind_of
+from engine.toml_editing import EditableToml, Row, add_key, string_like
 from engine.vocabulary import Policy
 
 __all__ = [
@@ -35,8 +38,6 @@ _MODES = {
     "auto": "it repairs alone",
 }
 _RISKS = ("low", "medium", "high")
-_AUTOMATION = re.compile(r"^\[automation\][^\n]*\n(?:(?!\[)[^\n]*(?:\n|\Z))*", re.MULTILINE)
-_ALIASES = re.compile(r"^aliases\s*=[^\n]*\n", re.MULTILINE)
 FIRST_PORT = 4_318
 """Where OpenTelemetry sends."""
 
@@ -93,12 +94,14 @@ url = {toml(promise.url)}{who}
 """
 
 
-def _automation(mode: str, former: Mapping[str, Policy] | None = None) -> str:
-    """The table for ``mode``, by risk no more than was allowed in a ``former`` one."""
-    modes = {risk: former[risk].stricter(Policy(mode)) if former else mode for risk in _RISKS}
-    allowed = "\n".join(f"{risk} = {toml(it)}" for risk, it in modes.items())
-    others = ", ".join(it for it in _MODES if it != mode)
-    return f"[automation]            # {_MODES[mode]}; else: {others}\n{allowed}"
+def _automation(mode: str) -> str:
+    """Return a new table that sets ``mode`` for every risk."""
+    allowed = "\n".join(f"{risk} = {toml(mode)}" for risk in _RISKS)
+    return f"[automation]            {_mode_comment(mode)}\n{allowed}"
+
+
+def _mode_comment(mode: str) -> str:
+    return f"# {_MODES[mode]}; else: {', '.join(it for it in _MODES if it != mode)}"
 
 
 def with_mode(text: str, mode: str) -> str | None:
@@ -106,23 +109,42 @@ def with_mode(text: str, mode: str) -> str | None:
 
     Where ``mode`` was asked for before, what people have changed since stays, unless it allows more.
     """
-    found = _AUTOMATION.search(text)
-    if found is None:
+    document = EditableToml(text)
+    table = _automation_in(document)
+    if table is None:
         return None
-    wanted = _automation(mode)
-    if is_said_again(text, mode):
-        table = tomllib.loads(found[0])["automation"]
-        modes = {risk: Policy(table.get(risk, mode)) for risk in _RISKS}
-        if all(it.stricter(Policy(mode)) is it for it in modes.values()):
-            return text
-        wanted = _automation(mode, modes)
-    return _AUTOMATION.sub(lambda _: f"{wanted}\n\n", text, count=1)
+    is_repeated = _names_mode(table, mode)
+    for risk in _RISKS:
+        former = table.get(risk)
+        wanted = str(Policy(former or mode).stricter(Policy(mode))) if is_repeated else mode
+        if former is None and not is_repeated:
+            add_key(table, risk, tomlkit.string(wanted))
+        elif former not in (None, wanted):
+            table[risk] = string_like(wanted, former)
+    if isinstance(table, Table) and not is_repeated:
+        own = table.trivia.comment
+        for it in _MODES:
+            own = own.replace(_mode_comment(it), "")
+        table.trivia.comment = f"{_mode_comment(mode)} {own.strip()}".rstrip()
+        table.trivia.comment_ws = table.trivia.comment_ws or "  "
+    return document.text()
 
 
 def is_said_again(text: str, mode: str) -> bool:
     """Whether ``mode`` is what was asked for last: the table of ``text`` says so in words."""
-    found = _AUTOMATION.search(text)
-    return found is not None and _MODES[mode] in found[0].partition("\n")[0]
+    try:
+        return _names_mode(_automation_in(EditableToml(text)), mode)
+    except Malformed:
+        return False  # The command reports that when it reads the settings.
+
+
+def _automation_in(document: EditableToml) -> Row | None:
+    tables = (it.get("automation") for it in document.sections)
+    return next((it for it in tables if isinstance(it, MutableMapping)), None)
+
+
+def _names_mode(table: Row | None, mode: str) -> bool:
+    return isinstance(table, Table) and _MODES[mode] in table.trivia.comment
 
 
 def _prometheus(metrics: Metrics) -> str:
@@ -178,15 +200,13 @@ def _service(service: Found, calls: Iterable[FoundCall]) -> Iterator[str]:
 
 def with_alias(text: str, service: str, alias: str) -> str | None:
     """The settings in ``text`` where ``service`` is also called ``alias``; None where they have no such service."""
-    for found in SERVICE_TABLE.finditer(text):
-        row = tomllib.loads(found[0])["service"][0]
+    document = EditableToml(text)
+    for row in document.rows("service"):
         if internal_name(str(row.get("name"))) != internal_name(service):
             continue
-        names = [*dict.fromkeys([*row.get("aliases", []), alias])]
-        aliases = f"aliases = {toml(names)}"
-        rest = _ALIASES.sub("", found[0], count=1)
-        head, name, tail = NAME_LINE.split(rest, maxsplit=1)
-        return "".join(
-            [text[: found.start()], head, name, f"\n{aliases}", tail, text[found.end() :]]
-        )
+        if "aliases" not in row:
+            add_key(row, "aliases", tomlkit.array(toml([alias])))
+        elif alias not in row["aliases"]:
+            row["aliases"].append(string_like(alias, next(iter(row["aliases"]), None)))
+        return document.text()
     return None

@@ -4,16 +4,17 @@ The newcomer gets the name of its place behind its own; once the other one is go
 called as it was found.
 """
 
-import re
-import tomllib
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping, MutableSequence
 
-from engine.fleet_in_settings import NAME_LINE, SERVICE_TABLE, internal_name, toml
+from engine.fleet_in_settings import internal_name
+from engine.toml_editing import EditableToml, Row, rename_key, string_like
 from engine.vocabulary import ServiceName
 
 __all__ = ["renamed", "told_apart"]
 
-_CALLS = re.compile(r"^(?:calls|caller|callee)\s*=[^\n]*", re.MULTILINE)
+_NAMES_SERVICE = ("caller", "callee", "service")
+_BY_SERVICE = ("calls", "health", "host", "resources")
+"""Tables whose keys are services."""
 
 
 def told_apart(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
@@ -25,7 +26,7 @@ def told_apart(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
 
 def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
     """The settings ``text`` of ``place`` with names that fit the fleet as it is now."""
-    written = [_name_in(found[0]) for found in SERVICE_TABLE.finditer(text)]
+    written = [str(it.get("name", "")) for it in EditableToml(text).rows("service")]
     inside = {internal_name(name) for name in written}
     for name in written:
         first = name.removesuffix(f"-{place}")
@@ -37,20 +38,30 @@ def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
     return text
 
 
-def _name_in(service: str) -> str:
-    return str(tomllib.loads(service)["service"][0].get("name", ""))
-
-
 def _with(text: str, old: str, new: str) -> str:
-    """``text`` with a service called otherwise, also where others call it."""
+    """Return ``text`` with a service renamed, and every reference to it."""
+    document = EditableToml(text)
+    for row in document.rows("service"):
+        if row.get("name") == old:
+            row["name"] = string_like(new, row["name"])
+    for section in document.sections:
+        _rename_references(section, old, new)
+    return document.text()
 
-    def called(found: re.Match[str]) -> str:
-        whole = found[0]
-        return (
-            NAME_LINE.sub(lambda _: f"name = {toml(new)}", whole, count=1)
-            if _name_in(whole) == old
-            else whole
-        )
 
-    text = SERVICE_TABLE.sub(called, text)
-    return _CALLS.sub(lambda found: found[0].replace(toml(old), toml(new)), text)
+def _rename_references(table: Row, old: str, new: str) -> None:
+    for key, value in list(table.items()):
+        if key in _NAMES_SERVICE and value == old:
+            table[key] = string_like(new, value)
+        elif isinstance(value, MutableSequence):
+            for index, item in enumerate(value):
+                if isinstance(item, MutableMapping):
+                    _rename_references(item, old, new)
+                elif key == "calls" and item == old:
+                    value[index] = string_like(new, item)
+        elif isinstance(value, MutableMapping) and key != "resource":
+            # Inside a resource, "service" is the orchestrator's own name for it.
+            if key != "resources":
+                _rename_references(value, old, new)
+            if key in _BY_SERVICE and old in value:
+                rename_key(value, old, new)

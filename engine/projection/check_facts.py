@@ -18,7 +18,7 @@ def failed_checks(
     suspects = account.suspects[:1]
     found = [f"{it.service} {it.check}" for it in suspects if it.check]
     if window is not None:
-        services = {it.signal.service for it in incident.anomalies}
+        services: set[str] = {it.signal.service for it in incident.anomalies}
         services.update(it.service for it in suspects)
         is_about_users = bool(account.felt.subject) and not account.felt.is_kept
         found += [

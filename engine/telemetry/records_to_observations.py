@@ -8,6 +8,7 @@ Releases are not in a recording's points: they come from its changes.
 import re
 from collections.abc import Collection, Sequence
 from math import isfinite
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -199,7 +200,8 @@ def _whole(value: float) -> int:
 
 def _reading(at_ms: int, link: tuple[str, str], counters: dict[str, int]) -> LinkSeen:
     caller, callee = link
-    return LinkSeen(at_ms, caller, callee, *(counters.get(name, 0) for name in _COUNTERS))
+    counts: list[Any] = [counters.get(name, 0) for name in _COUNTERS]
+    return LinkSeen(at_ms, caller, callee, *counts)
 
 
 Retelling = RecordsToObservations

@@ -290,7 +290,7 @@ async def probe(
             return msgspec.structs.replace(said, redirected_to=final, warning=warning)
         target = following
     reason, final = probe_failures.REDIRECT_LOOP, shown_url(target.public_url)
-    return Said(HealthAnswer.UNWELL, f"{url}: {reason}", said.status, reason, final)
+    return Said(HealthAnswer.UNWELL, f"{url}: {reason}", reason=reason, redirected_to=final)
 
 
 def _is_unnamed(host: str | None) -> bool:

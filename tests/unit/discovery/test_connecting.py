@@ -165,7 +165,7 @@ def test_what_people_forbid_after_auto_stays_forbidden_when_auto_is_said_again()
     careful = auto.replace('high = "auto"', 'high = "observe"  # never')
 
     assert with_mode(careful, "auto") == careful
-    assert with_mode(careful, "ask") == with_mode(auto, "ask")
+    assert (with_mode(careful, "ask") or "").replace("  # never", "") == with_mode(auto, "ask")
     loose = (with_mode(auto, "observe") or "").replace('low = "observe"', 'low = "auto"')
     assert with_mode(loose, "observe") == with_mode(auto, "observe")
 
