@@ -15,6 +15,7 @@ from engine.council import Incident, IncidentStatus
 from engine.telemetry.samples import HealthAnswer
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import STANDS_MS, USERS, SlidingWindow, unkept
+from engine.telemetry.turns import SHORT_RUN
 from engine.vocabulary import AgentId, Anomaly, ServiceName, Signal, SignalKind, Tried
 
 __all__ = [
@@ -310,6 +311,8 @@ def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> Answers | N
             continue
         runs += bool(good) or not failures
         failures, good = failures + step.counts.errors, 0
+        if runs == 1 and failures > SHORT_RUN:
+            return None  # A continuous outage ends with its first good answer, whatever came before it.
         begins_ms = step.begin_ms
         asked_ms = max(begins_ms, step.end_ms - step.counts.busy_ms)
     is_intermittent = runs > 1 and failures >= INTERMITTENT_FAILURES

@@ -94,6 +94,7 @@ def test_a_reason_that_is_not_one_of_ours_is_dropped() -> None:
         ("x.", False),
         ("x..x..", False),
         ("xxxxx.", False),
+        ("x.xxxxx.", False),
         ("x.x..x.", True),
         ("x.x.x......", False),
     ],
