@@ -26,7 +26,7 @@ from engine.telemetry.log_commands import (
     docker_logs,
     printed_by,
 )
-from engine.telemetry.logs import Tail
+from engine.telemetry.log_rotation import tail_of
 
 __all__ = ["LogSources"]
 
@@ -61,7 +61,7 @@ class LogSources:
             else:
                 self._follow_named(log)
         for logs in by_file.values():
-            self._follow_file(logs)
+            self._follow_file(logs, [it.path for it in settings.log if it.path])
         named = {log.service for log in settings.log}
         # A unit that has a file of its own complains to the journal all the same when it cannot start.
         journalled = {log.service for log in settings.log if not log.path}
@@ -75,10 +75,11 @@ class LogSources:
         for user, units in self._units.items():
             self._follow_units(units, user=user)
 
-    def _follow_file(self, logs: list[LogFile]) -> None:
+    def _follow_file(self, logs: list[LogFile], all_paths: list[str]) -> None:
         """One file is read once, whoever writes it: what workers say together is one fault, not one of each."""
         log, writers = logs[0], tuple(dict.fromkeys(it.service for it in logs))
-        level, tail = next((it.level for it in logs if it.level), ""), Tail(Path(log.path))
+        level = next((it.level for it in logs if it.level), "")
+        tail = tail_of(log.path, all_paths)
         self.logs.append(FollowedLog(log.path, log.service, log.format, tail, level, writers))
 
     def _follow_named(self, log: LogFile) -> None:

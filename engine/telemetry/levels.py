@@ -32,6 +32,8 @@ MAX_LEVEL = 32
 """Characters of a word for a level."""
 WITHIN = 64
 """Characters of a line, after its time, within which loggers write its level."""
+MAX_CONTEXT = 400
+"""Characters of context fields before a level."""
 
 
 def _by_word(table: dict[str, str]) -> dict[str, str]:
@@ -114,6 +116,15 @@ _PHP = re.compile(
 )
 _GROUPS = re.compile(r"(?:\[[^\[\]]{0,160}\]\s{0,4}|\([^()]{0,160}\)\s{0,4}){2,16}+")
 """Threads, classes and traces that some write before the level, each in brackets."""
+_CONTEXT = re.compile(
+    # Fields without spaces that are no words of a sentence: Sidekiq's ``pid=12 class=ReportWorker``, a
+    # logger's name, an id, a separator. A quote ends them, because a visitor may have written its content.
+    r"(?>(?:\[[^\[\]\"]{0,160}\]:?|[A-Z][a-z]{2}|[A-Z]{2,4}|[a-z]{1,30}(?= +[-|] )"
+    r"|(?=[^\s\"']{0,160}?(?:[\d=:.|_@-]|[a-z][A-Z]))[^\s\"']{1,160})\s{1,8}){0,24}?"
+    # The level follows, or ends a field as in the prefix of Amazon RDS.
+    r"(?:[^\s\"']{1,200}:)?\[?(?i:trace|debug|info|notice|log|warn(?:ing)?|error|severe|crit(?:ical)?|fatal|panic)"
+    r"(?:\s*\]|:|\s+[-|] |\s)"
+)
 _MARKED = re.compile(
     # Gitea and others: ``[E] ``.
     r"\[(?P<letter>[DIWEFC])\](?= )"
@@ -206,9 +217,7 @@ def stated_in(text: str) -> Stated | None:
         php = _PHP.search(text, 0, 4 * WITHIN)
         if php is not None:
             return Stated(_OF_PHP.get(php["kind"][0], "info"), text)
-    groups = _GROUPS.match(text) if text.startswith(("[", "(")) else None
-    within = WITHIN if groups is None else max(WITHIN, groups.end() + MAX_LEVEL)
-    for found in _TOKEN.finditer(text, 0, within):
+    for found in _TOKEN.finditer(text, 0, _level_limit(text)):
         word = found[0]
         if word in _CAPITALS:
             return Stated(_CAPITALS[word], _without(text, *found.span()))
@@ -229,6 +238,16 @@ def stated_in(text: str) -> Stated | None:
         if coded is None
         else Stated(_OF_IBM.get(coded["ibm"] or coded["named"] or "", "error"), text)
     )
+
+
+def _level_limit(text: str) -> int:
+    """Return how far into ``text`` a level may be: further if only context fields precede it."""
+    if len(text) <= WITHIN:
+        return WITHIN
+    groups = _GROUPS.match(text) if text.startswith(("[", "(")) else None
+    limit = WITHIN if groups is None else max(WITHIN, groups.end() + MAX_LEVEL)
+    context = _CONTEXT.match(text, 0, MAX_CONTEXT)
+    return limit if context is None else max(limit, context.end())
 
 
 def _as_meant(text: str, word: str, start: int, end: int) -> Stated | None:

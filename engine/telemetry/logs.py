@@ -227,10 +227,10 @@ class TemplateCounter:
         return known
 
 
-class _Followed:
+class OpenLog:
     """One open file, read on from a place; it stays readable after it was renamed or removed."""
 
-    def __init__(self, path: Path, *, from_end: bool) -> None:
+    def __init__(self, path: Path, *, from_end: bool, offset: int = 0) -> None:
         self.lines = LineAssembler()
         self.skipped_bytes = 0
         # Without O_NONBLOCK a pipe in the place of a log would hold everything up.
@@ -238,7 +238,7 @@ class _Followed:
         self.close = weakref.finalize(self, os.close, self._descriptor)
         status = os.fstat(self._descriptor)
         self._identity = (status.st_dev, status.st_ino)
-        self._offset = status.st_size if from_end else 0
+        self._offset = status.st_size if from_end else offset
         self._letters: Letters | None = None
         """How it is written; None until its beginning tells."""
 
@@ -291,6 +291,11 @@ _TROUBLES: dict[type[OSError], str] = {
 }
 
 
+def read_problem(error: OSError) -> str:
+    """Return why a log cannot be read, with the fix where it is known."""
+    return _TROUBLES.get(type(error), error.strerror or str(error))
+
+
 class Tail:
     """Follows one file from its end, through growth, rotation, truncation and absence (a shell).
 
@@ -299,7 +304,7 @@ class Tail:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._files: list[_Followed] = []
+        self._files: list[OpenLog] = []
         """The one before, while it is there, and the present one."""
         self._first = True
         self.trouble = ""
@@ -327,11 +332,11 @@ class Tail:
         try:
             if not self._files or not self._files[-1].is_at(self._path):
                 # What was written before we came belongs to nobody's window.
-                self._files.append(_Followed(self._path, from_end=self._first))
+                self._files.append(OpenLog(self._path, from_end=self._first))
             self.trouble = ""
         except OSError as error:
             # The next look may tell otherwise.
-            self.trouble = _TROUBLES.get(type(error), error.strerror or str(error))
+            self.trouble = read_problem(error)
         self._first = False
         found: list[bytes] = []
         for file in tuple(self._files):
@@ -344,7 +349,7 @@ class Tail:
                 self._leave(file)
         return found
 
-    def _leave(self, file: _Followed) -> None:
+    def _leave(self, file: OpenLog) -> None:
         file.lines.restart(mid_line=False)
         self._dropped += file.lines.dropped
         self._skipped_bytes += file.skipped_bytes

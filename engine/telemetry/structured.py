@@ -73,6 +73,7 @@ _HEADS = frozenset(
     (*MESSAGES, *LEVELS, "at", "time", "ts", "t", "timestamp", "date", "caller", "logger", "source")
 )
 """Names of the pairs with which a logger begins a line."""
+_TIMES = frozenset({"time", "ts", "t", "timestamp"})
 MOST_THROWN = 200
 """Characters of an exception that are kept with the words."""
 NESTED = 2
@@ -190,8 +191,25 @@ def pairs_in(line: str) -> Mapping[str, object]:
     end = 0
     while (pair := _PAIR.match(line, end)) is not None and pair[1].lower() in _HEADS:
         end = pair.end()
-        value = pair[2]
-        if value.startswith('"'):
-            value = _ESCAPED.sub(r"\1", value[1:-1])
-        found.setdefault(pair[1].lower(), value)
+        found.setdefault(pair[1].lower(), _unquoted(pair[2]))
+    if found.keys() & _TIMES and not found.keys() & LEVELS:
+        return _behind_context(line, end) | found
     return found
+
+
+def _behind_context(line: str, end: int) -> dict[str, object]:
+    """Return the logger's pairs after ``end``, where it writes context between time and level.
+
+    A line that is not all pairs, or repeats a name, may contain a visitor's text and yields none.
+    """
+    pairs: dict[str, object] = {}
+    while (pair := _PAIR.match(line, end)) is not None and pair[1].lower() not in pairs:
+        end = pair.end()
+        pairs[pair[1].lower()] = _unquoted(pair[2])
+    if line[end:].strip() or not (pairs.keys() & LEVELS and pairs.keys() & MESSAGES):
+        return {}
+    return {name: value for name, value in pairs.items() if name in _HEADS}
+
+
+def _unquoted(value: str) -> str:
+    return _ESCAPED.sub(r"\1", value[1:-1]) if value.startswith('"') else value

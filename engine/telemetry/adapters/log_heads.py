@@ -49,7 +49,7 @@ _GRADED = re.compile(
     r"(?P<glog>[IWEF])\d{4}(?:\d\d)? \d\d:\d\d:\d\d[.\d]*\s+\d+ [^\]\s]+\]? "
     r"|\d+:[XCSM] \d\d \w{3} \d{4} [\d:.]+ (?P<redis>[.*#-]) "
     # Monolog, as Laravel writes it: ``production.ERROR: ``.
-    r"|\w{1,30}\.(?P<monolog>[A-Z]{4,9}): "
+    r"|[\w.-]{1,60}\.(?P<monolog>[A-Z]{4,9}): "
     r"|=(?P<erlang>[A-Z]{4,10}) REPORT==== [^=]{0,40}===\s*"
     # Tornado, Jupyter, Passenger: a letter and a time in brackets.
     r"|\[ ?(?P<bracket>[DIWEFC]) (?=\d{4})"
