@@ -49,6 +49,16 @@ def examine_tell(tell: Tell, handover: Handover | None = None) -> Iterator[Findi
     if any(step.when for step in tell.steps) and not tell.zone:
         detail = "the rota goes by this machine's clock"
         yield Finding("tell", Status.OPTIONAL, detail, 'in [tell]: zone = "Europe/London"')
+    if tell.discord and not tell.discord_mention:
+        detail = (
+            "a page mentions nobody, so it is silent on a server that notifies for mentions only"
+        )
+        yield Finding(
+            "tell discord", Status.OPTIONAL, detail, 'in [tell]: discord_mention = "ROLE_ID"'
+        )
+    if called == {"teams"}:
+        detail = "Teams does not confirm that a card was posted, and no other channel pages"
+        yield Finding("tell teams", Status.OPTIONAL, detail, 'in [tell]: page = ["teams", "mail"]')
     if not called and not (handover and Orders(handover=handover).ways):
         detail = "nobody is woken: nothing in [tell] pages"
         yield Finding("tell", Status.MISSING, detail, 'in [tell]: page = "pagerduty", or "mail"')

@@ -33,7 +33,7 @@ from engine.teller.message import plain as message_plain
 from engine.teller.process import read_orders
 from engine.teller.secrets import Secrets
 from engine.teller.settings import HANDOVER, WAYS, Orders, Tell, read_tell
-from engine.teller.trial import try_way
+from engine.teller.trial import check_reach, try_way
 from engine.teller.ways.handover import ABOUT, COMMAND, WEBHOOK
 from engine.teller.web.key import key_at
 from engine.teller.web.links import ALL, MOST_PERSON, Links
@@ -141,9 +141,14 @@ async def _test(orders: Orders, only: str) -> int:
             if only and crew.member.name.split()[0] != only:
                 continue
             tried = True
+            is_delivered = True
             async for result in try_way(crew, "test", system.unix_ms()):
                 print(f"{result.way:<12} {plain(result.said)}", flush=True)
-                good = good and result.is_good
+                is_delivered = is_delivered and result.is_good
+            reach = await check_reach(crew) if is_delivered else None
+            if reach is not None:
+                print(f"{reach.way:<12} {plain(reach.said)}", flush=True)
+            good = good and is_delivered and (reach is None or reach.is_good)
     if not tried:
         instead = (
             f"; try [handover]: main.py tell --test {HANDOVER}" if HANDOVER in orders.ways else ""

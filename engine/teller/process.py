@@ -164,6 +164,7 @@ class Teller:
         self._questions: Questions | None = None
         self._ears: dict[str, _Ear] = {}
         """Who hears what people answer, by where they do."""
+        self._with_warnings: list[TelegramAnswers | Discord] = []
         for one in crew:
             if isinstance(one.way, Slack) and _has(secrets, "slack-app-token"):
                 asking, has_model = Asking(paths.private), paths.scribe_socket.exists
@@ -172,9 +173,11 @@ class Teller:
                 self._ears["Slack"] = clicks
             elif isinstance(one.way, Telegram):
                 message_at = partial(journal.standing_below, "telegram")
-                self._ears["Telegram"] = TelegramAnswers(one.way, self.take, message_at)
+                self._ears["Telegram"] = telegram = TelegramAnswers(one.way, self.take, message_at)
+                self._with_warnings.append(telegram)
             elif isinstance(one.way, Discord):
                 self._ears["Discord"] = DiscordClicks(one.way, secrets, session, self.take)
+                self._with_warnings.append(one.way)
         if "pagerduty" in self.senders and _has(secrets, "pagerduty-api-token"):
             answers = PagerDutyAnswers(tell, secrets, session, self._alerts, self.take)
             self._ears["PagerDuty"] = answers
@@ -229,6 +232,7 @@ class Teller:
         found += [
             f"nobody can answer in {it}: {ear.why}" for it, ear in self._ears.items() if ear.why
         ]
+        found += [it.warning for it in self._with_warnings if it.warning]
         if self._questions is not None and self._questions.why:
             found.append(f"questions in Slack are not answered: {self._questions.why}")
         if self.pages is not None and self.pages.server.why:

@@ -138,6 +138,8 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The same for a channel, by its id."""
     teams: bool = False
     """Whether to post every page by the workflow whose address is the secret ``teams-webhook-url``."""
+    discord_mention: int | str = ""
+    """The role id, ``@here`` or ``@everyone`` that a page in Discord mentions."""
 
     def __post_init__(self) -> None:
         """Refuse what could not be carried out when it is needed."""
@@ -149,6 +151,12 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError("telegram: write the chat's id, as -1001234567890, or @channel")
         if self.discord and not re.fullmatch(r"[0-9]+", str(self.discord)):
             raise ValueError("discord: write the channel's id, a number: “Copy Channel ID”")
+        mention = str(self.discord_mention)
+        if mention and not re.fullmatch(r"[0-9]{1,20}|@here|@everyone", mention):
+            raise ValueError(
+                f"discord_mention: {mention!r} is no role id. "
+                "Use the number from “Copy Role ID”, @here or @everyone"
+            )
         for step in self.steps:
             if step.by not in WAYS:
                 raise ValueError(f"page: {step.by!r} is no way; there are {', '.join(WAYS)}")

@@ -12,7 +12,10 @@ from engine.teller.members import Crew
 from engine.teller.message import Message, message_of
 from engine.teller.situation import Alarm, Fact, Stage
 from engine.teller.way import Letter, NotTaken
+from engine.teller.ways.discord import Discord
 from engine.teller.ways.slack import Slack
+from engine.teller.ways.teams import UNCONFIRMED, Teams
+from engine.teller.ways.telegram import Telegram
 
 STEPS = {
     Act.OPEN: "sent",
@@ -68,3 +71,20 @@ async def try_way(crew: Crew, fleet: str, now_ms: int) -> AsyncIterator[Result]:
             return
         refused = f", but not to {receipt['refused']}" if "refused" in receipt else ""
         yield Result(name, f"{STEPS[letter.act]}{refused}", is_good=not refused)
+
+
+async def check_reach(crew: Crew) -> Result | None:
+    """Check what a delivered test message does not prove. Return None if there is nothing to add."""
+    name, way = crew.member.name, crew.way
+    if isinstance(way, Teams):
+        advice = "Check that three cards are in the channel; if not, see the workflow's run history"
+        return Result(name, f"{UNCONFIRMED}. {advice}.", is_good=True)
+    problem = ""
+    try:
+        if isinstance(way, Telegram):
+            problem = await way.answer_problem()
+        elif isinstance(way, Discord):
+            problem = await way.mention_problem(f"test-{secrets.token_hex(8)}")
+    except (NotTaken, Malformed) as error:
+        problem = f"NOT checked: {error}"
+    return Result(name, problem, is_good=False) if problem else None

@@ -29,6 +29,10 @@ class Discord:
         self.takes_connections = True
         self.not_taken = 0
         self.may_look = True
+        self.mention = ""
+        """The only one that a message may begin with."""
+        self.may_mention = True
+        """Whether the bot has the permission. Without it a mention is accepted and ignored."""
         self._nonces: dict[str, str] = {}
         self._numbers = itertools.count(1)
         self._on_change = on_change
@@ -67,7 +71,7 @@ class Discord:
         if refused := self._refused(request):
             return refused
         given = await request.json()
-        if objection := _objection(given, self.link):
+        if objection := _objection(given, self.link, self.mention):
             return objection
         nonce = given.get("nonce", "")
         assert len(nonce) <= 25, "too long a nonce"
@@ -76,10 +80,18 @@ class Discord:
             return web.json_response({**self.messages.get(before, {}), "id": before})
         number = str(10**18 + next(self._numbers))
         self._nonces[nonce] = number
-        self.messages[number] = {**given, "id": number}
+        self.messages[number] = {**given, "id": number, **self._mentioned(given)}
         self._on_change(f"discord  {given['content']}")
         await self.faults.lose(request)
         return web.json_response(self.messages[number])
+
+    def _mentioned(self, given: dict[str, Any]) -> dict[str, object]:
+        """Return the fields in which Discord reports whom a message notifies."""
+        allowed = given["allowed_mentions"] if self.may_mention else {}
+        roles = [it for it in allowed.get("roles", []) if f"<@&{it}>" in given["content"]]
+        has_everyone = re.search(r"(?<!\\)@(here|everyone)", given["content"]) is not None
+        is_everyone = has_everyone and "everyone" in allowed.get("parse", [])
+        return {"mention_roles": roles, "mention_everyone": is_everyone}
 
     def forget_nonces(self) -> None:
         """Discord knows them for some minutes."""
@@ -163,12 +175,18 @@ def _error(status: int, code: int) -> web.Response:
     return web.json_response({"message": "no", "code": code}, status=status)
 
 
-def _objection(given: dict[str, Any], link: str) -> web.Response | None:
+def _objection(given: dict[str, Any], link: str, mention: str = "") -> web.Response | None:
     """What Discord's limits say against a message."""
     if not 0 < len(given["content"]) <= 2_000:
         return _error(400, 50_035)
-    assert given["allowed_mentions"] == {"parse": []}, "somebody could be called"
-    if found := LIVE.search(given["content"].replace(link or "\0", "")):
+    allowed, content = given["allowed_mentions"], given["content"]
+    if "roles" in allowed and "roles" in allowed["parse"]:
+        return _error(400, 50_035)
+    if mention and content.startswith(mention):
+        content = content.removeprefix(mention)
+    else:
+        assert allowed == {"parse": []}, "somebody could be called"
+    if found := LIVE.search(content.replace(link or "\0", "")):
         raise AssertionError(f"{found[0]} would come to life")
     for row in given.get("components", []):
         if len(row["components"]) > 5:

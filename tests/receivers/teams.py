@@ -16,6 +16,10 @@ class Teams:
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.cards: list[dict[str, Any]] = []
         self.faults = Faults()
+        self.posts = True
+        """Whether the workflow's posting step works. The request is accepted either way."""
+        self.connector_error = 0
+        """The HTTP error that an Office 365 connector names in an answer with status 200."""
         self._on_change = on_change
 
     def add_routes(self, app: web.Application) -> None:
@@ -32,13 +36,16 @@ class Teams:
         data = await request.read()
         if len(data) > MAX_BYTES:
             return web.Response(status=413)
+        if self.connector_error:
+            why = f"Microsoft Teams endpoint returned HTTP error {self.connector_error}"
+            return web.Response(text=f"Webhook message delivery failed with error: {why}")
         said = await request.json()
         (attachment,) = said["attachments"]
         card = attachment["content"]
         good = said["type"] == "message" and card["type"] == "AdaptiveCard"
         good = good and attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
-        if not good or card["version"] not in ("1.0", "1.2", "1.4", "1.5"):
-            return web.Response(status=400)
+        if not (good and self.posts) or card["version"] not in ("1.0", "1.2", "1.4", "1.5"):
+            return web.Response(status=202)  # The workflow fails later, and tells nobody.
         # Everything else in a card is read as markup.
         assert {it["type"] for it in card["body"]} == {"RichTextBlock"}
         self.cards.append(card)

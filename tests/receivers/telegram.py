@@ -11,6 +11,7 @@ from aiohttp import web
 from tests.receivers.faults import Faults
 
 TOKEN, CHAT, GROWN = "123:telegram-test", -1001234, -1009999
+BOT = 123
 LIVE = re.compile(r"(?<!\w)@\w+|(?<!\w)/\w+|https?://\S+|\w+\.(com|py|example)\b")
 
 
@@ -21,6 +22,12 @@ class Telegram:
         self.chat: int | str = CHAT
         self.messages: dict[int, dict[str, Any]] = {}
         self.members = {7: "member"}
+        self.is_admin = True
+        """Whether the bot is one. If not, members are hidden from it."""
+        self.is_public = False
+        self.lookup_failures = 0
+        """How many membership lookups fail with 502."""
+        self._allowed: list[str] = []
         self.updates: list[dict[str, Any]] = []
         self.answered: list[dict[str, Any]] = []
         self.faults = Faults()
@@ -84,8 +91,27 @@ class Telegram:
         return _good({"message_id": given["message_id"]})
 
     async def _getChatMember(self, given: dict[str, Any]) -> web.Response:  # noqa: N802
-        status = self.members.get(given["user_id"], "left")
+        if self.lookup_failures:
+            self.lookup_failures -= 1
+            return web.Response(status=502, text="Bad Gateway")
+        if given["user_id"] == BOT:
+            status = "administrator" if self.is_admin else "member"
+        elif self.is_admin:
+            status = self.members.get(given["user_id"], "left")
+        else:
+            return _error(400, "Bad Request: CHAT_ADMIN_REQUIRED")
         return _good({"status": status, "user": {"id": given["user_id"]}})
+
+    async def _getChatAdministrators(self, _given: dict[str, Any]) -> web.Response:  # noqa: N802
+        admins = {it: s for it, s in self.members.items() if s in ("creator", "administrator")}
+        return _good([{"status": status, "user": {"id": it}} for it, status in admins.items()])
+
+    async def _getChat(self, _given: dict[str, Any]) -> web.Response:  # noqa: N802
+        name = {"username": "incidents"} if self.is_public else {}
+        return _good({"id": self.chat, "type": "supergroup", **name})
+
+    async def _getMe(self, _given: dict[str, Any]) -> web.Response:  # noqa: N802
+        return _good({"id": BOT, "is_bot": True, "first_name": "incidents"})
 
     async def _answerCallbackQuery(self, given: dict[str, Any]) -> web.Response:  # noqa: N802
         if len(given.get("text", "")) > 200:
@@ -102,6 +128,9 @@ class Telegram:
             if self.updates:
                 break
             await asyncio.sleep(0.05)
+        self._allowed = given.get("allowed_updates", self._allowed)
+        if self._allowed:
+            self.updates = [it for it in self.updates if it.keys() & self._allowed]
         return _good(self.updates[:100])
 
     # --- people ---------------------------------------------------------------------------------
@@ -126,6 +155,13 @@ class Telegram:
             "reply_to_message": {"message_id": number},
         }
         self.updates.append({"update_id": update, "message": said})
+
+    def post_in_channel(self, number: int, text: str, signature: str) -> None:
+        """Have an administrator reply in a channel: such a post names no user."""
+        update, chat = next(self._numbers), {"id": self.chat, "type": "channel"}
+        post = {"message_id": update, "chat": chat, "sender_chat": chat, "text": text}
+        post |= {"author_signature": signature, "reply_to_message": {"message_id": number}}
+        self.updates.append({"update_id": update, "channel_post": post})
 
 
 def _person(number: int) -> dict[str, Any]:

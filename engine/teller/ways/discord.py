@@ -35,6 +35,10 @@ REMEDIES = {
     50_013: "let the bot write in that channel, and read its history",
     0: "write a new token into the secret discord-bot-token",
 }
+MENTION_IGNORED = (
+    "Discord ignored the mention of {}, so a page may be silent. Check discord_mention, and make "
+    "the role mentionable or give the bot the permission “Mention @everyone, @here, and All Roles”."
+)
 _MARKUP = re.compile(r"([\\*_~`|<>\[\]@#])|:(?=//)|(?i:(?<=discord)|(?<=discordapp))\.")
 
 
@@ -98,6 +102,9 @@ class Discord:
         """Post to the channel that ``tell`` names."""
         self._api = tell.addresses.discord.rstrip("/")
         self.channel = str(tell.discord)
+        self._mention = str(tell.discord_mention)
+        self.warning = ""
+        """Why the last page did not notify the configured mention; empty if it did."""
         self._secrets = secrets
         self._session = session
         self._zone = zone
@@ -116,7 +123,9 @@ class Discord:
                 "allowed_mentions": {"parse": []},
                 "message_reference": {"message_id": place, "fail_if_not_exists": False},
             }
-            return await self._post(letter.id, below, silent=not message.is_open_page)
+            if message.is_open_page:
+                return await self._page(letter.id, below)
+            return await self._post(letter.id, below, silent=True)
         body = shown(message, self._zone)
         if letter.repeats and not place:
             place = await self._find(message.name)
@@ -136,13 +145,43 @@ class Discord:
             return await self._change(self.channel, posted["ts"], body)
         return posted
 
+    async def mention_problem(self, name: str) -> str:
+        """Post a test page called ``name``. Return why its mention failed; empty if it worked.
+
+        Raises:
+            NotTaken: Discord did not take it.
+            Malformed: the token is missing.
+        """
+        if self._mention:
+            await self._page(name, {"content": "TEST, ignore this: a page mentions you like this."})
+        return self.warning
+
+    async def _page(self, name: str, body: dict[str, object]) -> dict[str, str]:
+        """Post with the configured mention: a server may notify its members of mentions only."""
+        mention = self._mention
+        if not mention:
+            return await self._post(name, body, silent=False)
+        is_role = mention.isdecimal()
+        allowed = {"parse": [], "roles": [mention]} if is_role else {"parse": ["everyone"]}
+        content = f"{f'<@&{mention}>' if is_role else mention} {body['content']}"
+        given = {**body, "content": content, "allowed_mentions": allowed}
+        posted = await self._create(name, given, silent=False)
+        # Discord accepts a mention that the bot may not make, and notifies nobody.
+        roles = posted.get("mention_roles") or ()
+        has_worked = mention in roles if is_role else posted.get("mention_everyone")
+        self.warning = "" if has_worked else MENTION_IGNORED.format(mention)
+        return {"channel": self.channel, "ts": str(posted["id"])}
+
     async def _post(self, name: str, body: dict[str, object], *, silent: bool) -> dict[str, str]:
+        posted = await self._create(name, body, silent=silent)
+        return {"channel": self.channel, "ts": str(posted["id"])}
+
+    async def _create(self, name: str, body: dict[str, object], *, silent: bool) -> dict[str, Any]:
         """Post it once, however often it is sent within some minutes."""
         nonce = hashlib.sha256(name.encode()).hexdigest()[:MAX_NONCE]
         flags = NO_PREVIEWS | (SILENT if silent else 0)
         given = {**body, "flags": flags, "nonce": nonce, "enforce_nonce": True}
-        posted = await self.call("POST", f"channels/{self.channel}/messages", given)
-        return {"channel": self.channel, "ts": str(posted["id"])}
+        return await self.call("POST", f"channels/{self.channel}/messages", given)
 
     async def _change(self, channel: str, place: str, body: dict[str, object]) -> dict[str, str]:
         await self.call("PATCH", f"channels/{channel}/messages/{place}", body)

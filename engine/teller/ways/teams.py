@@ -1,5 +1,6 @@
 """Microsoft Teams by a workflow's webhook: an Adaptive Card for each letter."""
 
+import re
 from datetime import tzinfo
 
 import aiohttp
@@ -16,6 +17,11 @@ MAX_BYTES = 24_000
 """Teams takes about 28 KB, and adds some of its own."""
 MOST_WORDS = 600
 CARD = "application/vnd.microsoft.card.adaptive"
+UNCONFIRMED = (
+    "Teams accepts a card before its workflow runs, and does not report whether it was posted"
+)
+_CONNECTOR_FAILURE = re.compile(rb"endpoint returned HTTP error (\d{3})")
+"""An Office 365 connector answers 200 and names the failure in the body."""
 
 
 def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> bytes:
@@ -69,7 +75,7 @@ class Teams:
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Hand ``letter`` to the workflow. A later step of the workflow may still fail.
 
         Raises:
             NotTaken: it was not, or nobody knows.
@@ -82,8 +88,11 @@ class Teams:
             raise Malformed(str(error)) from None
         body = shown(letter.message, self._zone, again=letter.repeats)
         headers = {"Content-Type": "application/json"}
-        answer = await ask(self._session, "POST", url, headers=headers, body=body, status_only=True)
+        answer = await ask(self._session, "POST", url, headers=headers, body=body)
         if 200 <= answer.status < 300:
+            failure = _CONNECTOR_FAILURE.search(answer.body[:1_024])
+            if failure is not None:
+                raise NotTaken(f"its connector reports HTTP error {failure[1].decode()}")
             return {}
         why = f"it answered {answer.status}"
         if answer.status >= 500 or answer.status == 429:

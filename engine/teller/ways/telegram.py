@@ -44,6 +44,9 @@ _REMEDIES = (
     ("webhook is active", "give this fleet a bot of its own"),
     ("terminated by other", "give this fleet a bot of its own: another program reads its answers"),
 )
+MAKE_ADMIN = "Make the bot an administrator of the chat."
+SUPERGROUP_OFFSET = 10**12
+"""The Bot API's id of a supergroup or channel is minus the sum of this and its own id."""
 _GONE = ("message to edit not found", "message can't be edited", "message_id_invalid")
 
 
@@ -145,7 +148,7 @@ class Telegram:
             text, entities = _written([line])
             below: dict[str, object] = {"text": text, "entities": entities}
             # In a chat that the settings name since, another message has that number.
-            if letter.receipt["channel"] == self.chat:
+            if letter.receipt["channel"] in (self.chat, _as_supergroup(self.chat)):
                 root = int(letter.receipt["ts"])
                 below["reply_parameters"] = {
                     "message_id": root,
@@ -166,13 +169,37 @@ class Telegram:
                 if "message is not modified" in error.words:
                     return letter.receipt
                 # A chat that the settings named before may be closed to us by now.
-                is_gone = any(it in error.words for it in _GONE) or place["chat_id"] != self.chat
+                is_gone = any(it in error.words for it in _GONE) or not self.is_configured(
+                    {"id": place["chat_id"]}
+                )
                 if error.may_have_arrived or not is_gone:
                     raise
             else:
                 return letter.receipt
         # What makes the sound is the reply to it.
         return await self._post(body, silent=True)
+
+    def is_configured(self, chat: dict[str, Any]) -> bool:
+        """Check whether Telegram's object ``chat`` is the chat that the settings name."""
+        if str(chat["id"]) in (self.chat, _as_supergroup(self.chat)):
+            return True
+        return self.chat.lower() == f"@{chat.get('username', '')}".lower()
+
+    async def answer_problem(self) -> str:
+        """Return why members may be unable to acknowledge in the chat; empty if they can.
+
+        Raises:
+            NotTaken: Telegram did not answer.
+            Malformed: the token is missing.
+        """
+        chat = await self.call("getChat", {"chat_id": self.chat})
+        if chat.get("type") != "supergroup" or not chat.get("username"):
+            return ""
+        bot = await self.call("getMe", {})
+        own = await self.call("getChatMember", {"chat_id": self.chat, "user_id": bot.get("id")})
+        if own.get("status") == "administrator":
+            return ""
+        return f"the group is public, and the bot may be unable to check who clicks. {MAKE_ADMIN}"
 
     async def _post(self, body: dict[str, object], *, silent: bool) -> dict[str, str]:
         given = {"chat_id": self.chat, **body, **_NO_PREVIEW, "disable_notification": silent}
@@ -211,11 +238,24 @@ class Telegram:
             again_s = min(float(said.parameters.retry_after), 600.0) or answer.again_s
             raise NotTaken("it wants a pause", again_s=again_s)
         moved = str(said.parameters.migrate_to_chat_id or "")
+        if "chat not found" in said.description.lower() and body.get("chat_id") == self.chat:
+            # Telegram Web K shows the id of a supergroup or channel without the prefix -100.
+            full_id = _as_supergroup(self.chat)
+            if full_id != self.chat:
+                found = await self.call(method, {**body, "chat_id": full_id}, within_s)
+                self.chat = full_id
+                return found
         if moved and "chat_id" in body and moved != body["chat_id"]:
             # A group that grew has another id from then on.
             self.chat = moved if body["chat_id"] == self.chat else self.chat
             return await self.call(method, {**body, "chat_id": moved}, within_s)
         raise Refused(answer.status, said.description)
+
+
+def _as_supergroup(chat: str) -> str:
+    """Return the Bot API's id for a short negative id, and any other ``chat`` unchanged."""
+    is_short = re.fullmatch(r"-[0-9]{1,12}", chat)
+    return str(int(chat) - SUPERGROUP_OFFSET) if is_short else chat
 
 
 _NO_PREVIEW = {"link_preview_options": {"is_disabled": True}}

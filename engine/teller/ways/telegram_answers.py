@@ -1,6 +1,8 @@
 """Clicks and notes in Telegram: we ask for them, so nobody needs to reach us."""
 
+import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import structlog
@@ -9,11 +11,13 @@ from engine.teller.answers import Answer
 from engine.teller.way import NotTaken
 from engine.teller.ways.chat import ACKNOWLEDGE, NOTE
 from engine.teller.ways.listening import Ear
-from engine.teller.ways.telegram import Refused, Telegram
+from engine.teller.ways.telegram import MAKE_ADMIN, Refused, Telegram
 
 WAITS_S = 25
 """So long Telegram keeps a question open until somebody says something."""
-HEARD = ["callback_query", "message"]
+RETRIES, RETRY_PAUSE_S, LOOKUP_TIMEOUT_S = 2, 0.5, 3.0
+"""For a membership lookup, while the user waits for the button to respond."""
+HEARD = ["callback_query", "message", "channel_post"]
 MEMBERS = ("creator", "administrator", "member")
 LEADERS = ("creator", "administrator")
 """Whoever reads a channel may click there, too."""
@@ -35,6 +39,8 @@ class TelegramAnswers(Ear):
         self._take = take
         self._message_at = message_at
         self._next = 0
+        self.warning = ""
+        """Why the last answer was ignored although it may be valid; empty otherwise."""
 
     async def listen(self) -> None:
         """Take what was said since the last time."""
@@ -47,14 +53,17 @@ class TelegramAnswers(Ear):
             try:
                 if click := update.get("callback_query"):
                     await self._clicked(click)
-                elif said := update.get("message"):
+                elif said := update.get("message") or update.get("channel_post"):
                     await self._replied(said)
             except (LookupError, TypeError, AttributeError):
                 log.info("answer_not_understood", way=self.name)
 
     async def _clicked(self, click: dict[str, Any]) -> None:
         action, _, message = str(click["data"]).partition(":")
-        if not await self._may(click["from"], click["message"]["chat"]):
+        may = await self._may(click["from"], click["message"]["chat"])
+        if may is None:
+            said = f"Not counted: Telegram did not confirm your membership. Try again. {MAKE_ADMIN}"
+        elif not may:
             said = "Only members of the incidents' chat may answer."
         elif action == ACKNOWLEDGE:
             self._take(Answer(f"tg {click['id']}", message, _name(click["from"]), "telegram"))
@@ -64,35 +73,69 @@ class TelegramAnswers(Ear):
         else:
             said = ""
         try:
-            answer = {"callback_query_id": click["id"], "text": said, "show_alert": action == NOTE}
+            is_alert = action == NOTE or may is None
+            answer = {"callback_query_id": click["id"], "text": said, "show_alert": is_alert}
             await self._telegram.call("answerCallbackQuery", answer)
         except Refused:
             log.info("click_too_old")  # It was made while nobody listened, and counts all the same.
 
     async def _replied(self, said: dict[str, Any]) -> None:
         message = self._message_at(str(said["reply_to_message"]["message_id"]))
-        text = str(said.get("text", ""))
-        if message and text and await self._may(said["from"], said["chat"]):
-            name = f"tg note {said['message_id']}"
-            self._take(Answer(name, message, _name(said["from"]), "telegram", text))
+        text, chat = str(said.get("text", "")), said["chat"]
+        if not message or not text or not self._telegram.is_configured(chat):
+            return
+        # Only administrators can post in a channel, or in the name of a group. Such a post has no user.
+        if chat["type"] == "channel" or said.get("sender_chat", {}).get("id") == chat["id"]:
+            person = str(said.get("author_signature") or "an administrator")
+        elif await self._may(said["from"], chat):
+            person = _name(said["from"])
+        else:
+            return
+        self._take(Answer(f"tg note {said['message_id']}", message, person, "telegram", text))
 
-    async def _may(self, who: dict[str, Any], chat: dict[str, Any]) -> bool:
-        """Whether somebody belongs to our chat: others may see a public one, and click there."""
-        names = (str(chat["id"]), f"@{chat.get('username', '')}".lower())
-        ours = self._telegram.chat.lower() in names
-        if not ours or who.get("is_bot"):
+    async def _may(self, who: dict[str, Any], chat: dict[str, Any]) -> bool | None:
+        """Check whether the user may answer in the configured chat. Return None if nobody can tell."""
+        if not self._telegram.is_configured(chat) or who.get("is_bot"):
             return False
         if chat["type"] == "private":
             return True
         try:
-            asked = {"chat_id": chat["id"], "user_id": who["id"]}
-            found = await self._telegram.call("getChatMember", asked)
+            found = await self._ask("getChatMember", {"chat_id": chat["id"], "user_id": who["id"]})
         except NotTaken as error:
-            log.warning("member_not_known", why=str(error))
-            return False
+            return await self._may_without_lookup(who, chat, str(error))
+        self.warning = ""
         if chat["type"] == "channel":
             return found["status"] in LEADERS
         return found["status"] in MEMBERS or bool(found.get("is_member"))
+
+    async def _may_without_lookup(
+        self, who: dict[str, Any], chat: dict[str, Any], why: str
+    ) -> bool | None:
+        """Decide without ``getChatMember``, which Telegram guarantees to administrators only."""
+        if chat["type"] != "channel" and not chat.get("username"):
+            return True  # Only members see the messages of a private group.
+        with suppress(NotTaken):
+            found = await self._ask("getChatAdministrators", {"chat_id": chat["id"]})
+            is_admin = any(it["user"]["id"] == who["id"] for it in found["result"])
+            if is_admin or chat["type"] == "channel":
+                return is_admin
+        log.warning("member_not_known", why=why)
+        self.warning = (
+            f"Telegram: an answer was ignored because its sender's membership is unknown ({why}). "
+            f"{MAKE_ADMIN}"
+        )
+        return None
+
+    async def _ask(self, method: str, body: dict[str, object]) -> dict[str, Any]:
+        """Call ``method``, and repeat it after an error that may be temporary."""
+        for _ in range(RETRIES):
+            try:
+                return await self._telegram.call(method, body, LOOKUP_TIMEOUT_S)
+            except NotTaken as error:
+                if isinstance(error, Refused) and not error.may_have_arrived:
+                    raise
+            await asyncio.sleep(RETRY_PAUSE_S)
+        return await self._telegram.call(method, body, LOOKUP_TIMEOUT_S)
 
 
 def _name(who: dict[str, Any]) -> str:
