@@ -23,6 +23,7 @@ from engine.resources.dial_reader import value_of
 from engine.resources.reader import look_at
 from engine.settings import Settings, read_settings
 from engine.telemetry.adapters.prometheus_settings import Server
+from engine.telemetry.log_rotation import current_file
 
 ANSWER_WITHIN_S = 5.0
 
@@ -46,7 +47,7 @@ def examine_settings(file: Path) -> Iterator[Finding]:
         yield asyncio.run(_prometheus(server))
     for log in settings.log:
         if log.path:
-            yield _log(log.service, Path(log.path))
+            yield _log(log.service, current_file(log.path))
     for service, binding in on_this_machine(settings.resources).items():
         spec = manifest.spec(service)
         yield asyncio.run(_state(service, binding, is_job=spec is not None and spec.job))
