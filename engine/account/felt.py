@@ -9,11 +9,15 @@ from collections import deque
 from collections.abc import Iterable, Mapping
 from math import exp
 
+from msgspec.structs import replace
+
 from engine.account.model import Account, Beside, Commits, Felt
 from engine.stream.state import Health, LinkRow, ScreenState
 
 MOST_GAP_MS = 5_000
 """Between two pictures: for longer nobody knows what was asked."""
+MAX_PAUSE_MS = 60_000
+"""After a longer one, earlier wall-clock times cannot be compared with later ones."""
 CALM_MS = 10_000
 """Served for so long on end, users are well again; a shorter pause belongs to what fails."""
 NEWEST_MS = 30_000
@@ -28,6 +32,16 @@ OURS = "users"
 """Who asks the promised page every few seconds: the swarm itself, in its users' place."""
 
 
+def is_discontinuous(passed_ms: int) -> bool:
+    """Check whether the clock was stepped, or the process stood still, between two readings."""
+    return not -MOST_GAP_MS <= passed_ms <= MAX_PAUSE_MS
+
+
+def _probe_errors(links: Iterable[LinkRow]) -> list[float]:
+    """Return the error rate of each user-facing probe that has data."""
+    return [it.errors for it in links if it.caller == OURS and it.health is not Health.UNKNOWN]
+
+
 class _Broken:
     """Adds up what was asked and what failed, for as long as it was broken."""
 
@@ -38,6 +52,8 @@ class _Broken:
         """Share that fails, or failed last."""
         self.last_ms = 0
         """When it was broken last; 0 for never."""
+        self.good_ms = 0
+        """For how long requests were measured to succeed since then."""
         self._paused = (0.0, 0.0)
         self._newest = (0.0, 0.0)
 
@@ -46,6 +62,7 @@ class _Broken:
         paused = (self._paused[0] + asked, self._paused[1] + failed)
         if not failed or 1_000 * failed < LEAST_PERMILLE * asked:
             self._paused = paused
+            self.good_ms += passed_ms if asked else 0
             return
         goes_on = 0 <= at_ms - self.last_ms < CALM_MS
         more = paused if goes_on else (asked, failed)
@@ -53,7 +70,7 @@ class _Broken:
         self.asked, self.failed = self.asked + more[0], self.failed + more[1]
         self._newest = (self._newest[0] * fades + more[0], self._newest[1] * fades + more[1])
         self.now = self._newest[1] / self._newest[0]
-        self._paused, self.last_ms = (0.0, 0.0), at_ms
+        self._paused, self.last_ms, self.good_ms = (0.0, 0.0), at_ms, 0
 
     @property
     def share(self) -> float:
@@ -99,11 +116,14 @@ class Feeling:
         """Take in how things were since the last picture."""
         passed_ms = state.at_ms - self._at_ms if self._at_ms else 0
         self._at_ms = state.at_ms  # Also where the clock was put back.
+        if is_discontinuous(passed_ms):
+            self._unserved = _Unserved()
+            self._is_whole &= passed_ms < 0  # A step back loses no requests; a pause does.
         self._unserved.add(it for it in state.links.values() if it.caller == OURS)
         if not 0 < passed_ms <= MOST_GAP_MS:
             return
         outside = [it for it in state.links.values() if it.caller not in state.services]
-        bad = [it.errors for it in outside if it.caller == OURS]
+        bad = _probe_errors(outside)
         if state.slo is not None and state.slo.history:
             bad = [1 - state.slo.history[-1] / 1_000]
         if bad:
@@ -117,7 +137,7 @@ class Feeling:
         """What came of it for those who use ``subject``: all in all, or while it lasts what fails now."""
         is_promised = self._promise.is_measured
         best = self._promise if is_promised else self._requests
-        is_well = best.last_ms and self._at_ms - best.last_ms >= CALM_MS
+        is_well = best.last_ms and best.good_ms >= CALM_MS
         return Felt(
             subject,
             round(1_000 * (best.share if is_over else best.now)),
@@ -134,9 +154,9 @@ def failing_now(state: ScreenState) -> int | None:
     if state.slo is not None and state.slo.history:
         return round(1_000 * (1 - state.slo.success))
     links = state.links.values()
-    if ours := [it.errors for it in links if it.caller == OURS]:
+    if ours := _probe_errors(links):
         return round(1_000 * max(ours))
-    outside = [it for it in links if it.caller not in state.services]
+    outside = [it for it in links if it.caller not in state.services and it.caller != OURS]
     rate = sum(it.rate for it in outside)
     return round(1_000 * sum(it.rate * it.errors for it in outside) / rate) if rate else None
 
@@ -160,6 +180,9 @@ class Feelings:
     def see(self, state: ScreenState, open_ones: Iterable[str]) -> None:
         """Take in how things are while ``open_ones`` last."""
         self.failing = failing_now(state)
+        last_ms = self._recent[-1].at_ms if self._recent else 0
+        if last_ms and is_discontinuous(state.at_ms - last_ms):
+            self.told = {key: replace(it, since_ms=0) for key, it in self.told.items()}
         for key in open_ones:
             feeling = self._by_incident.pop(key, None) or self._begun(state.at_ms)
             feeling.see(state)

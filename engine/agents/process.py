@@ -11,6 +11,7 @@ from engine.actuator.orders_and_limits import Order
 from engine.agents.accusations import Accusations
 from engine.agents.detecting_window import window_of
 from engine.agents.mind import Mind, Now
+from engine.agents.observation_recorder import ObservationRecorder
 from engine.agents.own_questions import awaited, in_question, tried
 from engine.agents.statement_log import StatementFile
 from engine.agents.successor import await_office
@@ -129,6 +130,9 @@ class Agent:
         self._window = self._new_window()
         self._spoken = StatementFile(folder / "spoken")
         self._mind = Mind(agent, signer, self._council, self._window, self._spoken)
+        self._recorder = ObservationRecorder(agent, self._council)
+        self._has_caught_up = False
+        """Whether it has fetched what was ordered before this process started."""
         self._runtime = ReplicaRuntime.open(
             agent=agent,
             genesis=genesis,
@@ -201,7 +205,10 @@ class Agent:
     def _executed(self, entry: Entry) -> Collection[AgentId]:
         """Fold the next entry; it is committed, though it may reach the disk a moment later."""
         epoch, fleet = self._council.genesis.epoch, self._council.manifest
-        self._replay.apply(entry)
+        happenings = self._replay.apply(entry)
+        self._recorder.record_entry(
+            entry.sequence_number, happenings, self._now(), is_live=self._has_caught_up
+        )
         self._snapshots.folded(entry.sequence_number)
         if self._council.genesis.epoch != epoch:
             self._enter_epoch(self._council.genesis)
@@ -325,13 +332,21 @@ class Agent:
             except TimeoutError:
                 pass
             self._awake.clear()
+            self._has_caught_up |= self._runtime.ready
             if not self._in_office or not self._runtime.remembers:
                 continue
-            now = Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)
+            now = self._now()
             self._say_accusations()
             self._sum_up()
+            self._recorder.record_probes(tried(self._id, self._window, now.unix_ms), now)
             for operation in self._mind.step(now):
+                self._recorder.record_submission(operation, now)
                 self._say([operation])
+            if observations := self._recorder.due(now):
+                self._say(observations)
+
+    def _now(self) -> Now:
+        return Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)
 
     def _sum_up(self) -> None:
         """Say, now and then, what the log has led to: so a quorum proves where others may begin."""

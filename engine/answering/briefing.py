@@ -154,9 +154,9 @@ def _agreed(told: Postmortem) -> str:
 def _felt(told: Postmortem) -> str:
     felt = told.impact
     if not felt.subject:
-        return "no probe measured what users felt"
+        return "there is no data on user impact"
     if not felt.bad:
-        return f"{felt.subject} went on working for users"
+        return f"no user impact was measured: {felt.evidence}"
     return f"{felt.subject} failed for users for {span_in_words(felt.bad_ms)}"
 
 

@@ -18,7 +18,7 @@ from engine.account.words import (
     what,
 )
 from engine.answering.question import OF_DEEDS, RECENT_MS, Aim, Question
-from engine.answering.users import Served, to_blame
+from engine.answering.users import FRESH_MS, Served, to_blame
 from engine.cluster.fleet_manifest import OUTSIDE
 from engine.postmortem.impact import Bad
 from engine.postmortem.model import Postmortem
@@ -113,10 +113,25 @@ def of_service(
 
     when = f" {question.when}" if question.when else ""
     if not served.bad:
-        return f"Users were served all the time{when}, as far as anybody measured it."
+        since_ms = question.since_ms or (served.measured[0][0] if served.measured else 0)
+        until_ms = min(question.until_ms or now_ms, now_ms)
+        measured_ms = served.measured_ms(since_ms, until_ms)
+        missing_ms = until_ms - since_ms - measured_ms
+        if not since_ms:
+            return f"No failed request of users was measured{when}."
+        gap = (
+            f"; there is no data for the other {span(missing_ms)}" if missing_ms > FRESH_MS else ""
+        )
+        return (
+            f"No failed request of users was measured{when}, in {span(measured_ms)} of data{gap}."
+        )
     last, calm = served.bad[-1], ""
-    if question.is_of_now and last[1]:
-        calm = "Users are served now. "
+    if (
+        question.is_of_now
+        and last[1]
+        and served.measured_ms(max(last[1], now_ms - FRESH_MS), now_ms)
+    ):
+        calm = "No failure is measured now. "
     have = "failed" if last[1] else "have failed"
     if len(served.bad) == 1:
         return f"{calm}Requests of users {have} for {told(last)}."

@@ -83,7 +83,7 @@ class Library:
         seen_ms = states[-1].at_ms if states else 0
         last_ms = max([seen_ms, *(max(it.opened_ms, it.closed_ms) for it in rows)])
         until_ms = last_ms if self._past.is_copy else now_ms
-        served = self._served(until_ms) if question.is_of_users else Served()
+        served = self._served(rows, until_ms) if question.is_of_users else Served()
         felt = felt_by_users(rows, served, fleet, until_ms) if question.is_of_users else None
         found = about(question, rows, until_ms, felt)
         if question.incident and not found:
@@ -111,16 +111,17 @@ class Library:
             is_of_one=self._past.is_copy and len(rows) == 1,
         )
 
-    def _served(self, now_ms: int) -> Served:
+    def _served(self, rows: Sequence[PastIncident], now_ms: int) -> Served:
         """How users fared: by the ledger's word, else by the engine's pictures of the last hours."""
         if (failed := self._past.failed) is not None:
             # Nobody knows how it went on after the end of a copy.
             last_ms = now_ms if self._past.is_copy else 0
             return Served(tuple((it[0], it[1] or last_ms) for it in failed), ((0, last_ms),))
         try:
-            return served_in((it for _, it in read_sightings(self._sightings)), now_ms)
+            served = served_in((it for _, it in read_sightings(self._sightings)), now_ms)
         except Malformed:
-            return Served()
+            served = Served()
+        return served.with_failures(bad for row in rows for bad in self._past.probes(row.key).bad)
 
     def _groups(self) -> Mapping[str, Collection[str]]:
         """Services by the namespace or the project that they run in, as people call them together."""

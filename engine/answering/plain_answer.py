@@ -29,6 +29,7 @@ from engine.answering.question import OF_ALL, OF_MANY, Aim, Question, moment, wo
 from engine.answering.standing_out import Oddity
 from engine.answering.users import Served
 from engine.library.entry import Found
+from engine.postmortem.front import times_note
 from engine.postmortem.model import Postmortem, Suspect
 from engine.postmortem.wording import listed, why
 from engine.stream.past import PastIncident
@@ -176,6 +177,8 @@ class _Writer:
             yield from self._of_log()
         if told is not None:
             yield Statement(told.summary, (self._id,))
+            if self._known.question.aim in (Aim.LASTED, Aim.TIMES) and (note := times_note(told)):
+                yield Statement(note, (self._id,))
             yield from self._suspects_change(told)
         if not is_asked_now and self._is_fresh:
             yield from self._seen_now()

@@ -26,8 +26,29 @@ class Served(msgspec.Struct, frozen=True):
     """Of which times that is known."""
 
     def knows(self, row: PastIncident, now_ms: int) -> bool:
-        """Whether anybody measured what users felt of ``row``."""
-        return _meet(self.measured, row, now_ms)
+        """Check whether failures were measured during ``row``, or measurements cover all of it."""
+        until_ms = row.closed_ms or now_ms
+        unmeasured_ms = until_ms - row.opened_ms - self.measured_ms(row.opened_ms, until_ms)
+        is_covered = _meet(self.measured, row, now_ms) and unmeasured_ms <= MOST_GAP_MS
+        return is_covered or _meet(self.bad, row, now_ms)
+
+    def measured_ms(self, since_ms: int, until_ms: int) -> int:
+        """Return how much of the period from ``since_ms`` to ``until_ms`` has measurements."""
+        return sum(
+            max(0, min(until_ms, ended_ms or until_ms) - max(since_ms, began_ms))
+            for began_ms, ended_ms in self.measured
+        )
+
+    def with_failures(self, spans: Iterable[Bad]) -> "Served":
+        """Return this with those of ``spans`` added that overlap no known failure."""
+        new = [
+            it
+            for it in spans
+            if not any(
+                began <= it[1] and it[0] <= (ended or FOREVER_MS) for began, ended in self.bad
+            )
+        ]
+        return Served(_merged((*self.bad, *new)), _merged((*self.measured, *new)))
 
     def within(self, since_ms: int, until_ms: int) -> "Served":
         """The part of it that lies between two moments; 0 stands for no end."""
@@ -41,6 +62,17 @@ class Served(msgspec.Struct, frozen=True):
             )
 
         return Served(cut(self.bad), cut(self.measured))
+
+
+def _merged(spans: Iterable[Bad]) -> tuple[Bad, ...]:
+    """Return ``spans`` in order, with overlapping ones joined."""
+    found: list[Bad] = []
+    for began_ms, ended_ms in sorted(spans):
+        if found and began_ms <= (found[-1][1] or FOREVER_MS):
+            found[-1] = (found[-1][0], ended_ms and found[-1][1] and max(ended_ms, found[-1][1]))
+        else:
+            found.append((began_ms, ended_ms))
+    return tuple(found)
 
 
 def served_in(states: Iterable[ScreenState], now_ms: int) -> Served:

@@ -38,6 +38,7 @@ LEAST_WIDTH, WIDEST = 60, 140
 """Of a story on a terminal."""
 _NOISE = frozenset({"claimed", "unfounded"})
 """What only one agent has seen."""
+MAX_NAMED = 5
 _COLUMNS = ("incident", "began", "took", "status", "what", "repair")
 _CSV = ("key", "title", "status", "opened", "closed", "service", "kind", "repair")
 
@@ -205,6 +206,11 @@ def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) 
         print(
             "\n".join(_as_table(found, lasting)) if found else f"none of {len(rows)} incidents fits"
         )
+    if undated := [f"#{row.number}" for row in found if not row.times_observed]:
+        from engine.council.entry_times import RECEIPT_NOTE
+
+        which = ", ".join(undated) if len(undated) <= MAX_NAMED else f"{len(undated)} incidents"
+        print(f"{which}: {RECEIPT_NOTE}", file=sys.stderr)
 
 
 def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:

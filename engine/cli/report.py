@@ -89,6 +89,7 @@ def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
     """
     # Half a second of imports: not for --help.
     from engine.council import Council
+    from engine.council.entry_times import RECEIPT_NOTE, dated
     from engine.ledger.lie_evidence import convicts
     from engine.ledger.replay import Replay
     from engine.projection.report import Accounts, instead
@@ -105,8 +106,12 @@ def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
     replay = Replay(Council(genesis, rules, manifest, verifier, convicts(verifier)))
     settings = settings_of(paths)
     accounts = Accounts(replay.council, settings.resources if settings is not None else {})
-    for entry, _, received_ms in entries:
-        accounts.ordered(replay.apply(entry), received_ms)
+    for entry, timestamp, _ in dated(
+        ((entry, at_ms, None) for entry, _, at_ms in entries), genesis
+    ):
+        accounts.take(replay.apply(entry), timestamp)
+    if not all(it.times_observed for it in accounts.since(start_ms)):
+        print(f"report: some {RECEIPT_NOTE}", file=sys.stderr)
     runs = read_runs(paths.sightings)
     ours = frozenset[int]().union(*(it.own_pids for it in accounts.found.values()))
     return [(it, instead(it, runs, now_ms, ours)) for it in accounts.since(start_ms)]

@@ -21,6 +21,7 @@ from engine.council import (
     elapsing,
     epochs,
     lives,
+    observations,
     operation_sizes,
     people,
     planned_work,
@@ -57,6 +58,7 @@ from engine.vocabulary import (
     Elapsed,
     Ended,
     Enrolled,
+    EntryTimes,
     Expired,
     Explained,
     Frozen,
@@ -71,6 +73,7 @@ from engine.vocabulary import (
     Outdated,
     Paused,
     Probed,
+    ProbeSummary,
     Proposed,
     Recovered,
     Refused,
@@ -237,6 +240,10 @@ class Council(Docket):
                 lives.altered(self, operation)
             case ActedAlone():
                 lives.acted_alone(self, operation)
+            case EntryTimes():
+                observations.check_entry_times(self, operation)
+            case ProbeSummary():
+                observations.check_probe_summary(self, operation)
             case Told():
                 pass  # It decides nothing, and stands in the log.
             case _:

@@ -46,7 +46,7 @@ def _felt(gathered: Gathering, felt: Impact, seen: Sequence[ScreenState], began_
     counted = gathered.beside.felt
     if felt.subject:
         if not felt.bad:
-            return Felt(felt.subject, is_kept=True)
+            return Felt(felt.subject, is_kept=True, evidence=felt.evidence)
         if counted is None:
             counted = _counted(gathered, seen, began_ms)
         return replace(counted, subject=felt.subject, lasted_ms=felt.bad_ms)

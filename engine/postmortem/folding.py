@@ -1,13 +1,16 @@
 """A ledger's file, folded from its first entry or from any place whose state is known."""
 
 import sqlite3
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
 from engine.cluster.genesis import Genesis
 from engine.codec import Malformed, decode
 from engine.council import Council, Happening
+from engine.council.entry_times import Timestamp, dated
 from engine.ledger.archives import Row, looking_at
 from engine.ledger.lie_evidence import convicts
 from engine.ledger.replay import Replay
@@ -25,7 +28,7 @@ class Step(NamedTuple):
     entry: Entry
     happenings: Sequence[Happening]
     received_ms: int
-    """Unix milliseconds, never less than those of the entry before."""
+    """Unix milliseconds: the time that the agents recorded, or else the time of receipt."""
 
 
 class LedgerFold:
@@ -83,29 +86,50 @@ class LedgerFold:
         Raises:
             Malformed: the ledger is damaged.
         """
-        for entry, chain, received_ms in self.entries(replay.epochs.head[0] + 1, last):
+        return (step for step, _ in self.follow_dated(replay, last))
+
+    def follow_dated(
+        self, replay: Replay, last: int | None = None
+    ) -> Iterator[tuple[Step, Timestamp]]:
+        """Do the same as ``follow``, and also yield where each time comes from.
+
+        Raises:
+            Malformed: the ledger is damaged.
+        """
+        for entry, time, chain in self._dated(replay.epochs.head[0] + 1, last):
             happenings = replay.apply(entry)
             if replay.epochs.head != (entry.sequence_number, chain):
                 raise Malformed(
                     f"{self.path}: entry {entry.sequence_number} does not fit the chain; take another copy"
                 )
-            yield Step(entry, happenings, received_ms)
+            yield Step(entry, happenings, time.at_ms), time
 
     def entries(self, first: int, last: int | None = None) -> Iterator[tuple[Entry, bytes, int]]:
-        """Entries from ``first`` to ``last`` with the chain digest after them and their receipt.
-
-        That is in Unix milliseconds, and never less than that of the entry before.
+        """Yield the entries from ``first`` to ``last``, each with the chain digest and its time.
 
         Raises:
             Malformed: the ledger is damaged.
         """
-        received_ms = 0
+        return ((entry, chain, time.at_ms) for entry, time, chain in self._dated(first, last))
+
+    def newest(self) -> int:
+        """Return the sequence number of the newest entry, or 0 if there is none.
+
+        Raises:
+            Malformed: the ledger is damaged.
+        """
+        upper = 1
+        while self._rows(upper, 1):
+            upper *= 2
+        return bisect_left(range(1, upper), True, key=lambda number: not self._rows(number, 1))
+
+    def _dated(self, first: int, last: int | None) -> Iterator[tuple[Entry, Timestamp, bytes]]:
+        entries = dated(self._stored(first), self.genesis)
+        return takewhile(lambda it: last is None or it[0].sequence_number <= last, entries)
+
+    def _stored(self, first: int) -> Iterator[tuple[Entry, int, bytes]]:
         while rows := self._rows(first, PAGE):
-            for row in rows:
-                if last is not None and row.number > last:
-                    return
-                received_ms = max(received_ms, row.received_ms)
-                yield decode(row.entry, Entry), row.chain, received_ms
+            yield from ((decode(row.entry, Entry), row.received_ms, row.chain) for row in rows)
             first = rows[-1].number + 1
 
     def _rows(self, first: int, limit: int) -> list[Row]:

@@ -12,7 +12,7 @@ from engine.account.words import (
     changed,
     fails,
     lost,
-    promised,
+    no_impact,
     sentence,
     share,
     span,
@@ -20,6 +20,7 @@ from engine.account.words import (
     what,
 )
 from engine.cluster.fleet_manifest import OUTSIDE
+from engine.council.entry_times import RECEIPT_NOTE
 from engine.postmortem.blocks import Block, Paragraph, Table
 from engine.postmortem.model import Postmortem
 from engine.postmortem.wording import why
@@ -43,9 +44,13 @@ def _rows(told: Postmortem, at: At) -> Iterator[tuple[str, str]]:
         yield "What happened", told.summary
         return
     yield "What was broken", f"{_broken(account)}."
-    yield "For whom", _for_whom(account)
+    yield "For whom", _for_whom(account, told.impact.failed_probes)
     yield "How long", _how_long(told, at)
-    yield "What was lost", f"{sentence(lost(account) or 'nobody counted what users lost')}."
+    yield "About the times", times_note(told)
+    yield (
+        "What was lost",
+        f"{sentence(lost(account) or 'no data: failed requests were not counted')}.",
+    )
     yield "Why", f"{why(told.cause)}." if told.cause.suspect else _nobody_knows(told.meanwhile)
     yield "What the log said", next((it.line for it in told.log_examples), "")
     before = [f"{at(it.at_ms, '%H:%M')} {changed(it)}" for it in account.changes]
@@ -76,18 +81,20 @@ def _so_many(permille: int, of: str) -> str:
     return said if said.endswith("everybody") else f"{said} of {of}"
 
 
-def _for_whom(account: Account) -> str:
+def _for_whom(account: Account, failed_probes: int) -> str:
     felt = account.felt
     if OUTSIDE in (felt.subject, account.subject) and not felt.is_kept:
         if felt.permille >= LEAST_PERMILLE:
             return f"{_so_many(felt.permille, 'all users')}."
         return "Users: the swarm, which asks as one of them, was not served."
     if felt.is_kept:
-        return f"Nobody outside: {promised(felt.subject)} went on working for users."
+        return f"{sentence(no_impact(felt))}."
     if felt.subject:
         how_many = _so_many(felt.permille, "those") if felt.permille >= LEAST_PERMILLE else "Those"
         return f"{how_many} who used {felt.subject}."
-    return f"Whoever needed {account.subject}; nobody measured what users felt."
+    if failed_probes:
+        return f"Some users: {failed_probes} of the agents' probes failed."
+    return f"Whoever needed {account.subject}; there is no data on user impact."
 
 
 def _how_long(told: Postmortem, at: At) -> str:
@@ -104,6 +111,19 @@ def _how_long(told: Postmortem, at: At) -> str:
     began, end = at(told.began_ms, clock), at(told.ended_ms, f"{clock} %Z")
     users = f"{span(felt_ms)} for users, " if felt_ms else ""
     return f"{users}{span(lasted_ms)}{' in all' if users else ''} on {first}, from {began} to {day}{end}."
+
+
+def times_note(told: Postmortem) -> str:
+    """Return what a reader must know to trust the times; empty if there is nothing."""
+    if not told.times_observed:
+        return f"{sentence(RECEIPT_NOTE)}."
+    if not told.clock_step_ms:
+        return ""
+    direction = "forward" if told.clock_step_ms > 0 else "back"
+    return (
+        f"The clock was set {direction} by {span(abs(told.clock_step_ms))} during the incident. "
+        "Times are by the new clock, and durations are not affected."
+    )
 
 
 def next_steps(told: Postmortem, at: At) -> Block:

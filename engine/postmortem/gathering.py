@@ -78,10 +78,12 @@ class Gathering:
         """Who was called, and who answered."""
         self.phrases: dict[tuple[int, str, str], str] = {}
         """What is better said otherwise than in the record, by entry, kind and speaker."""
-        self._story = Story(council, after=after, most=MAX_BESIDE)
+        self._story = Story(council, after=after, most=MAX_BESIDE, is_dated=True)
 
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
         """Take in the next entry and what the council made of it."""
+        if self.incident is not None:
+            received_ms = max(received_ms, self.newest_ms)
         # What was under way when the freeze came did not wait for it.
         if self._is_frozen and not any(
             (it.kind, it.incident) == ("acted on", self.key) for it in happenings
@@ -92,7 +94,7 @@ class Gathering:
         for it in happenings:
             if it.kind == "open" and it.incident != self.key and self._is_open:
                 self.meanwhile[str(it.incident)] = None
-            elif it.incident == self.key and it.kind != "ignored":
+            elif it.incident == self.key and it.kind not in ("ignored", "probe-summary"):
                 self._note(it, entry.sequence_number, received_ms)
             if self.incident is not None and (phrase := phrase_of(it, self.incident, self.reads)):
                 who = it.author if it.operation is not None else "council"

@@ -12,8 +12,11 @@ from pathlib import Path
 
 import msgspec
 import platformdirs
+from msgspec.structs import replace
 
 from engine.codec import Malformed
+from engine.council import Happening
+from engine.council.entry_times import HORIZON, Timestamp
 from engine.files import open_or_begin
 from engine.ledger.compressed import STATE_BYTES, packed, unpacked
 from engine.ledger.replay import Replay
@@ -21,9 +24,9 @@ from engine.postmortem.folding import LedgerFold
 from engine.postmortem.impact import Colour, hear
 from engine.postmortem.listing import Listing
 from engine.stream.past import PastIncident
-from engine.vocabulary import Probed
+from engine.vocabulary import Probed, ProbeRun, ProbeSummary
 
-SHAPE = 6
+SHAPE = 7
 """Of what is kept: rises when rows come to say something else."""
 STATE_EVERY = 64
 """Entries between two states: so many are folded to come to where an incident begins, at most."""
@@ -48,6 +51,26 @@ class Head(msgspec.Struct, frozen=True, array_like=True):
     shape: int
     number: int
     chain: bytes
+    received_ms: int = 0
+    """A ledger that was fetched again has the same chain, but other times of receipt."""
+
+
+class IndexedIncident(msgspec.Struct):
+    """What the index keeps of one incident."""
+
+    first: int
+    last: int
+    """The first and the last entry that are about it."""
+    row: PastIncident
+    times_observed: bool
+    steps: list[tuple[int, int]] = []
+    """Each clock step while it was open: the first entry after the step, and its size."""
+    probes: dict[str, tuple[ProbeRun, ...]] = {}
+    """By agent, its probe results."""
+
+    def aligned_ms(self, number: int, at_ms: int) -> int:
+        """Return the time of entry ``number`` by the clock as it was at the incident's end."""
+        return at_ms + sum(step_ms for entry, step_ms in self.steps if entry > number)
 
 
 class Index:
@@ -57,6 +80,11 @@ class Index:
         """Find those in the ledger of ``fold``; what is known is kept in ``folder``."""
         self._fold = fold
         self._db = _open(fold.path, folder or _cache())
+        self._read: Head | None = None
+        self._incidents: dict[str, IndexedIncident] = {}
+        self._colours: list[Colour] = []
+        self._states: dict[int, bytes] = {}
+        """Those that are not in the file."""
 
     def close(self) -> None:
         """Close the file."""
@@ -65,45 +93,85 @@ class Index:
     def catch_up(self, progress: Callable[[str], None] = lambda _: None) -> None:
         """Take in what was ordered since the last time.
 
+        The newest entries may still get their times from later ones, so they are not cached.
+
         Raises:
             Malformed: the ledger is damaged.
         """
+        newest = self._head(self._fold.newest())
+        if newest == self._read:
+            return
         replay = self._resumed()
-        rows = self._rows()
-        listing = Listing(replay.council, {key: row for key, (_, _, row) in rows.items()})
-        places = {key: (first, last) for key, (first, last, _) in rows.items()}
-        colours = self.colours()
-        states: dict[int, bytes] = {}
         began = replay.epochs.head[0]
-        newest = (began, replay.state())
-        for step in self._fold.follow(replay):
+        changed = self._follow(replay, newest.number - HORIZON, progress)
+        if replay.epochs.head[0] > began:
+            self._keep(self._head(replay.epochs.head[0]), replay.state(), changed)
+        self._follow(replay, newest.number, progress)
+        self._read = newest
+
+    def _follow(self, replay: Replay, last: int, progress: Callable[[str], None]) -> list[str]:
+        """Index the entries up to ``last``, and return the keys of the incidents that changed."""
+        if last <= replay.epochs.head[0]:
+            return []
+        listing = Listing(replay.council, {key: it.row for key, it in self._incidents.items()})
+        newest = (replay.epochs.head[0], replay.state())
+        for step, time in self._fold.follow_dated(replay, last):
             number = step.entry.sequence_number
-            listing.ordered(step.happenings, step.received_ms)
+            if time.step_ms:
+                self._step_clock(listing, number, time.step_ms)
+            listing.ordered(step.happenings, time.at_ms)
             for it in step.happenings:
                 if it.kind == "probed" and isinstance(it.operation, Probed):
-                    hear(colours, step.received_ms, it.operation)
+                    hear(self._colours, time.at_ms, it.operation)
                 if it.incident in listing.rows and it.kind != "ignored":
-                    if it.incident not in places:
-                        states[newest[0]] = newest[1]
-                    places[it.incident] = (places.get(it.incident, (number, 0))[0], number)
+                    if it.incident not in self._incidents:
+                        self._states[newest[0]] = newest[1]
+                    self._note(listing.rows[it.incident], it, time)
+                    listing.changed.add(it.incident)
             if number >= newest[0] + STATE_EVERY:
                 newest = (number, replay.state())
             if number % 2_048 == 0:
                 progress(f"folded {number} entries of {self._fold.path}")
-        if replay.epochs.head[0] > began:
-            head = Head(SHAPE, *replay.epochs.head)
-            kept = [(key, *places[key], listing.rows[key]) for key in sorted(listing.changed)]
-            self._keep(head, replay.state(), colours, kept, states)
+        for key in listing.changed:
+            found = self._incidents[key]
+            found.row = replace(listing.rows[key], times_observed=found.times_observed)
+        return sorted(listing.changed)
+
+    def _step_clock(self, listing: Listing, number: int, step_ms: int) -> None:
+        listing.step_clock(step_ms)
+        for key, row in listing.rows.items():
+            if not row.closed_ms:
+                self._incidents[key].steps.append((number, step_ms))
+
+    def _note(self, row: PastIncident, it: Happening, time: Timestamp) -> None:
+        number = it.sequence_number
+        new = IndexedIncident(number, number, row, time.is_observed)
+        found = self._incidents.setdefault(row.key, new)
+        if isinstance(it.operation, ProbeSummary):
+            found.probes.setdefault(it.author, it.operation.runs)
+            return
+        found.last = number
+        if it.kind == "closed":
+            found.times_observed &= time.is_observed
 
     def all(self) -> list[PastIncident]:
         """Every incident up to the last ``catch_up``, the newest first."""
-        rows = [row for _, _, row in self._rows().values()]
-        return sorted(rows, key=lambda it: (it.opened_ms, int(it.number)), reverse=True)
+        rows = [it.row for it in self._incidents.values()]
+        return sorted(rows, key=lambda it: int(it.number), reverse=True)
 
     def colours(self) -> list[Colour]:
         """What the SLO probe found, the oldest first."""
-        found = self._db.execute("SELECT value FROM meta WHERE name = 'colours'").fetchone()
-        return [] if found is None else msgspec.msgpack.decode(found[0], type=list[Colour])
+        return self._colours[-MAX_COLOURS:]
+
+    def incident(self, key: str) -> IndexedIncident:
+        """Return one incident as it was at the last ``catch_up``.
+
+        Raises:
+            Malformed: there is no such incident.
+        """
+        if key not in self._incidents:
+            raise Malformed(f"{key}: no such incident in {self._fold.path}")
+        return self._incidents[key]
 
     def row(self, key: str) -> PastIncident:
         """One incident as it was at the last ``catch_up``.
@@ -111,10 +179,21 @@ class Index:
         Raises:
             Malformed: there is no such incident.
         """
-        found = self._db.execute("SELECT row FROM incidents WHERE key = ?", (key,)).fetchone()
-        if found is None:
-            raise Malformed(f"{key}: no such incident in {self._fold.path}")
-        return msgspec.msgpack.decode(found[0], type=PastIncident)
+        return self.incident(key).row
+
+    def open_before(self, key: str) -> list[PastIncident]:
+        """Return the other incidents that were open when this one opened.
+
+        Raises:
+            Malformed: there is no such incident.
+        """
+        found = self.incident(key)
+        return [
+            it.row
+            for it in self._incidents.values()
+            if it.first <= found.first and (not it.row.closed_ms or it.last >= found.first)
+            if it is not found
+        ]
 
     def before(self, key: str) -> tuple[Replay, int]:
         """A fold that stands shortly before an incident, and the last entry that is about it.
@@ -122,55 +201,50 @@ class Index:
         Raises:
             Malformed: there is no such incident.
         """
-        rows = self._rows()
-        if key not in rows:
-            raise Malformed(f"{key}: no such incident in {self._fold.path}")
-        _, last, row = rows[key]
+        found = self.incident(key)
         # Whatever else was open when it began has to be known from its own beginning, too.
-        first = min(
-            first
-            for first, _, it in rows.values()
-            if it.opened_ms <= row.opened_ms and (not it.closed_ms or it.closed_ms >= row.opened_ms)
-        )
+        first = min([found.first, *(self._incidents[it.key].first for it in self.open_before(key))])
+        if recent := [number for number in self._states if number < first]:
+            return self._fold.replay(self._states[max(recent)]), found.last
         states = self._db.execute(
             "SELECT state FROM states WHERE number < ? ORDER BY number DESC LIMIT 1", (first,)
         )
         with suppress(Malformed, TypeError):
-            return self._fold.replay(unpacked(states.fetchone()[0], STATE_BYTES)), last
-        return self._fold.replay(), last
+            return self._fold.replay(unpacked(states.fetchone()[0], STATE_BYTES)), found.last
+        return self._fold.replay(), found.last
 
     # --- what is kept ---------------------------------------------------------------------------
 
+    def _head(self, number: int) -> Head:
+        row = self._fold.row(number)
+        return (
+            Head(SHAPE, 0, b"") if row is None else Head(SHAPE, number, row.chain, row.received_ms)
+        )
+
     def _resumed(self) -> Replay:
-        """The fold where it was left; from the first entry where this is another ledger by now."""
-        meta = dict(self._db.execute("SELECT name, value FROM meta").fetchall())
+        """Load the cache and return the fold where it ends; drop it if the ledger is another by now."""
+        decode = msgspec.msgpack.decode
+        self._read, self._states = None, {}
+        with self._db:
+            self._db.execute("BEGIN")
+            meta = dict(self._db.execute("SELECT name, value FROM meta").fetchall())
+            rows = self._db.execute("SELECT key, row FROM incidents").fetchall()
         with suppress(msgspec.DecodeError, Malformed, KeyError):
-            head = msgspec.msgpack.decode(meta["head"], type=Head)
-            row = self._fold.row(head.number)
-            if head.shape == SHAPE and row is not None and row.chain == head.chain:
+            head = decode(meta["head"], type=Head)
+            if head == self._head(head.number):
+                self._incidents = {key: decode(row, type=IndexedIncident) for key, row in rows}
+                self._colours = decode(meta["colours"], type=list[Colour])
                 return self._fold.replay(unpacked(meta["state"], STATE_BYTES))
+        self._incidents, self._colours = {}, []
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             for table in ("meta", "incidents", "states"):
                 self._db.execute(f"DELETE FROM {table}")  # noqa: S608 -- names of ours
         return self._fold.replay()
 
-    def _rows(self) -> dict[str, tuple[int, int, PastIncident]]:
-        found = self._db.execute("SELECT key, first, last, row FROM incidents")
-        return {
-            key: (first, last, msgspec.msgpack.decode(row, type=PastIncident))
-            for key, first, last, row in found
-        }
-
-    def _keep(
-        self,
-        head: Head,
-        state: bytes,
-        colours: list[Colour],
-        rows: list[tuple[str, int, int, PastIncident]],
-        states: dict[int, bytes],
-    ) -> None:
+    def _keep(self, head: Head, state: bytes, changed: list[str]) -> None:
         encode = msgspec.msgpack.encode
+        incidents = ((key, self._incidents[key]) for key in changed)
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             self._db.executemany(
@@ -178,22 +252,23 @@ class Index:
                 (
                     ("head", encode(head)),
                     ("state", packed(state)),
-                    ("colours", encode(colours[-MAX_COLOURS:])),
+                    ("colours", encode(self.colours())),
                 ),
             )
             self._db.executemany(
                 "INSERT OR REPLACE INTO incidents VALUES (?, ?, ?, ?)",
-                [(key, first, last, encode(row)) for key, first, last, row in rows],
+                [(key, it.first, it.last, encode(it)) for key, it in incidents],
             )
             self._db.executemany(
                 "INSERT OR REPLACE INTO states VALUES (?, ?)",
-                [(number, packed(state)) for number, state in states.items()],
+                [(number, packed(state)) for number, state in self._states.items()],
             )
             self._db.execute(
                 "DELETE FROM states WHERE number NOT IN "
                 "(SELECT number FROM states ORDER BY number DESC LIMIT ?)",
                 (MAX_STATES,),
             )
+        self._states = {}
 
 
 def index_of(ledger: Path, folder: Path | None = None) -> Path:

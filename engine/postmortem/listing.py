@@ -85,16 +85,23 @@ class Listing:
         self.changed: set[str] = set()
         """Keys whose rows are new or other than they were."""
 
+    def step_clock(self, step_ms: int) -> None:
+        """Move the start of each open incident by a clock step, so that its duration stays true."""
+        for key, row in self.rows.items():
+            if not row.closed_ms:
+                self.rows[key] = replace(row, opened_ms=row.opened_ms + step_ms)
+                self.changed.add(key)
+
     def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
         """Take in what followed from the next entry."""
         for it in happenings:
             incident = self._council.incidents.get(it.incident) if it.incident else None
-            if incident is None or it.kind == "ignored":
+            if incident is None or it.kind in ("ignored", "probe-summary"):
                 continue
             old = self.rows.get(incident.key)
             opened_ms, closed_ms = (old.opened_ms, old.closed_ms) if old else (received_ms, 0)
             if it.kind == "closed":
-                closed_ms = received_ms
+                closed_ms = max(opened_ms, received_ms)
             said, noted = (old.words, old.noted) if old else ((), "")
             if isinstance(it.operation, Noted | Remarked | Ended):
                 said = (*said, describe(it.operation))

@@ -35,7 +35,7 @@ class Impact(Part, frozen=True, kw_only=True):
     """What users felt, as the SLO probe measured it; it shares no request with anybody."""
 
     subject: str = ""
-    """What the fleet promises; empty where no probe watches it."""
+    """What the fleet promises; empty if there is no data for the incident, or only for a part."""
     bad: tuple[tuple[int, int], ...] = ()
     """From when to when the promise was broken; the last ends with 0 while it still is."""
     bad_ms: int = 0
@@ -48,6 +48,10 @@ class Impact(Part, frozen=True, kw_only=True):
     """What the agents saw."""
     by_page: bool = False
     """Whether the agents measured it, which ask the promised page as users do."""
+    evidence: str = ""
+    """If nothing failed, the measurements that cover the incident: ``3 probes succeeded``."""
+    failed_probes: int = 0
+    """How many of the agents' probes failed, also if they were too few to mark a period as bad."""
 
 
 class Reason(Part, frozen=True, kw_only=True):
@@ -192,3 +196,7 @@ class Postmortem(Part, frozen=True, kw_only=True):
     """When a copy of the log ends in which it is open; 0 where the log goes on, or has its end."""
     log_examples: tuple[LogExample, ...] = ()
     """The real lines behind the cause, with their stack traces. Empty in what a model receives."""
+    times_observed: bool = False
+    """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
+    clock_step_ms: int = 0
+    """How far the clocks were stepped while it was open. Times are by the clock after the step."""

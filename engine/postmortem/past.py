@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, tzinfo
 from functools import cached_property
+from itertools import accumulate
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -20,9 +21,10 @@ from engine.postmortem.folding import LedgerFold
 from engine.postmortem.gathering import NOTHING_BESIDE, Gathering
 from engine.postmortem.impact import Bad, bad_spans
 from engine.postmortem.index import Index
-from engine.postmortem.listing import begun
+from engine.postmortem.listing import NOISE, begun
 from engine.postmortem.log_examples import with_log_examples
 from engine.postmortem.model import Postmortem
+from engine.postmortem.probe_evidence import ProbeEvidence, probe_evidence
 from engine.postmortem.telling import tell
 from engine.postmortem.template import Format, write
 from engine.service.replay import frames_of
@@ -36,6 +38,8 @@ from engine.vocabulary import FaultKind
 BEFORE_MS = 30_000
 AFTER_MS = 15_000
 """What is seen around an incident, to compare."""
+MAX_LEAD_MS = 120_000
+"""By how much a failed probe may precede an incident that has only times of receipt."""
 MAX_FRAMES = 20_000
 """States of one replay: they share every row that did not change."""
 MS = 1_000_000
@@ -102,7 +106,24 @@ class Past:
             began = begun(rows, bad_spans(self._index.colours()), hold_ms)
             by_key = {it.key: it for it in began}
             rows = [by_key[row.key] for row in rows]
-        return [_as_heard(row, beside.get(row.key)) for row in rows]
+        return [
+            _as_heard(self._from_first_failure(row, beside), beside.get(row.key)) for row in rows
+        ]
+
+    def _from_first_failure(self, row: PastIncident, beside: Mapping[str, Beside]) -> PastIncident:
+        """Return ``row`` with its start moved to the first failed probe, if that was earlier."""
+        found = self._index.incident(row.key)
+        felt = beside.get(row.key, NOTHING_BESIDE).felt
+        since_ms = felt.since_ms if felt is not None and not found.steps else 0
+        if not row.times_observed and row.opened_ms - since_ms > MAX_LEAD_MS:
+            since_ms = 0  # The times of receipt may be those of a later fetch.
+        if not since_ms and (bad := self.probes(row.key).bad) and not self._overlaps(row):
+            since_ms = bad[0][0]
+        return replace(row, opened_ms=min(row.opened_ms, since_ms)) if since_ms else row
+
+    def _overlaps(self, row: PastIncident) -> bool:
+        """Check whether another incident was open when this one opened."""
+        return any(it.status not in NOISE for it in self._index.open_before(row.key))
 
     @property
     def failed(self) -> Sequence[Bad] | None:
@@ -118,16 +139,18 @@ class Past:
         """
         self._index.catch_up()
         replay, last = self._index.before(key)
-        is_open = not self._index.row(key).closed_ms
+        found = self._index.incident(key)
+        is_open = not found.row.closed_ms
         beside = self._beside().get(key, NOTHING_BESIDE)
         gathered = Gathering(key, replay.council, replay.epochs, beside)
-        for step in self._fold.follow(replay, None if is_open else last):
-            gathered.ordered(*step)
+        for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
+            gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
         doubts = list(self._fold.doubts)
         seen: Sequence[ScreenState] = ()
         try:
             end_ms = (gathered.closed_ms or gathered.newest_ms) + AFTER_MS
-            seen = self._seen(gathered.opened_ms - BEFORE_MS, end_ms)
+            # The engine's history is not aligned across a clock step.
+            seen = () if found.steps else self._seen(gathered.opened_ms - BEFORE_MS, end_ms)
         except Malformed as error:
             doubts.append(str(error))
         runbook = ""
@@ -135,9 +158,26 @@ class Past:
             runbook = runbook_for(self.ledger, self._index.row(key))
         except Malformed as error:
             doubts.append(str(error))
-        told = tell(gathered, self._index.colours(), seen, doubts)
+        told = tell(gathered, self._index.colours(), seen, doubts, self.probes(key))
         ends_ms = gathered.newest_ms if is_open and self.is_copy else 0
-        return replace(told, runbook=runbook, log_ends_ms=ends_ms)
+        return replace(
+            told,
+            runbook=runbook,
+            log_ends_ms=ends_ms,
+            times_observed=found.times_observed,
+            clock_step_ms=sum(step_ms for _, step_ms in found.steps),
+        )
+
+    def probes(self, key: str) -> ProbeEvidence:
+        """Return what the agents' probes found during an incident that ``all`` has listed.
+
+        Raises:
+            Malformed: there is none of that name.
+        """
+        found = self._index.incident(key)
+        row, hold_ms = found.row, self._fold.manifest.objective.hold_ms
+        f = self._fold.genesis.f
+        return probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
 
     def story(self, key: str, width: int = WIDTH) -> str:
         """The same as plain text in lines of ``width``, by the clock of this machine.
@@ -155,14 +195,15 @@ class Past:
             Malformed: there is none of that name, or the ledger is damaged.
         """
         self._index.catch_up()
-        row = self._index.row(key)
+        found = self._index.incident(key)
+        row = found.row
         replay, last = self._index.before(key)
         from_ms, to_ms = row.opened_ms - BEFORE_MS, (row.closed_ms or NOW_MS) + AFTER_MS
-        entries = [
-            (entry, received_ms * MS, received_ms)
-            for entry, _, received_ms in self._fold.entries(replay.epochs.head[0] + 1, last)
-            if received_ms <= to_ms
-        ]
+        stored = list(self._fold.entries(replay.epochs.head[0] + 1, last))
+        # Frames are sorted by time, so no entry may be later than the one after it.
+        backwards = (found.aligned_ms(it.sequence_number, at) for it, _, at in reversed(stored))
+        times = reversed(list(accumulate(backwards, min)))
+        entries = [(it[0], at_ms * MS, at_ms) for it, at_ms in zip(stored, times, strict=True)]
         seen = self._seen(from_ms, min(to_ms, entries[-1][2] + AFTER_MS))
         frames = [
             frame
@@ -187,8 +228,6 @@ def _as_heard(row: PastIncident, beside: Beside | None) -> PastIncident:
     """``row`` as messages have told it: with its alert's own name, and what its log line said when it was whole."""
     if beside is None:
         return row
-    if beside.felt is not None and beside.felt.since_ms:
-        row = replace(row, opened_ms=min(row.opened_ms, beside.felt.since_ms))
     over = bool(row.closed_ms)
     if beside.alerts and row.title.startswith(UNNAMED_ALERT):
         return replace(row, title=alerted(beside.alerts, over=over))

@@ -120,12 +120,14 @@ class Sections:
     def _impact(self) -> Iterator[Block]:
         felt = self._told.impact
         if not felt.subject:
-            yield Paragraph("No probe measured what users felt; this is what the agents saw:")
-        elif not felt.bad and felt.by_page:
-            yield Paragraph("Users were served whenever the agents asked as some of them.")
+            known = "No data: no probe results cover this incident."
+            if felt.failed_probes:
+                known = f"{felt.failed_probes} of the agents' probes failed."
+            yield Paragraph(f"{known} This is what the agents saw:")
         elif not felt.bad:
             yield Paragraph(
-                f"Users felt nothing: the SLO probe found {felt.subject} in order all the time."
+                f"No user impact was measured: {felt.evidence}. Requests that the probe does not "
+                "make may still have failed."
             )
         else:
             spans = [

@@ -1,13 +1,15 @@
 """Makes a postmortem of what was gathered from the log and seen by the engine (pure)."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import islice, pairwise
 
 from msgspec.structs import replace
 
+from engine.account.felt import MOST_GAP_MS
 from engine.account.making import cause_of, suspects_of
 from engine.account.model import Account
 from engine.account.words import broke, promised, span, summary, told_by, what
+from engine.agents.aftermath import is_outside
 from engine.cluster.certificate import certificate_digest, plan_digest
 from engine.cluster.fleet_manifest import OUTSIDE
 from engine.council.state import Attempt, Incident, Proposal
@@ -27,16 +29,18 @@ from engine.postmortem.model import (
     Try,
 )
 from engine.postmortem.moments import moments_of
+from engine.postmortem.probe_evidence import NO_EVIDENCE, ProbeEvidence, covers
 from engine.postmortem.tasks import tasks_of
 from engine.postmortem.wording import (
     done_by,
     reason_in_words,
     sign_in_words,
 )
+from engine.projection.accounts import agreed_signs
 from engine.projection.incident import hurts
 from engine.projection.operation_text import actions_in_words
 from engine.stream.state import ScreenState
-from engine.vocabulary import Hypothesis, IncidentKey, OutcomeKind, Verdict
+from engine.vocabulary import Hypothesis, IncidentKey, OutcomeKind, SignalKind, Verdict
 
 MAX_SIGNS = 6
 DUE_MS = 7 * 86_400_000
@@ -52,6 +56,7 @@ def tell(
     colours: Sequence[impact.Colour] = (),
     seen: Sequence[ScreenState] = (),
     doubts: Sequence[str] = (),
+    probes: ProbeEvidence = NO_EVIDENCE,
 ) -> Postmortem:
     """The whole story.
 
@@ -60,11 +65,12 @@ def tell(
         colours: what the SLO probe found, from long before it on.
         seen: what the engine saw meanwhile, as far as it was kept.
         doubts: what could not be read.
+        probes: what the agents recorded of their probes.
     """
     incident = gathered.incident
     assert incident is not None, "an incident that the log does not have cannot be told"
     before = _may_hurt(gathered, gathered.before, seen)
-    felt = _impact(gathered, incident, colours, seen, before)
+    felt = _impact(gathered, incident, colours, seen, before, probes)
     began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
     account = account_in(gathered, felt, seen)
     has_helped = any(it.helped for it in account.deeds)
@@ -133,6 +139,7 @@ def _impact(
     colours: Sequence[impact.Colour],
     seen: Sequence[ScreenState],
     before: Sequence[str],
+    probes: ProbeEvidence,
 ) -> Impact:
     seen_by_agents = (it for found in incident.witnesses.values() for it in found)
     # Several agents see the same signal: the first word on each is enough.
@@ -141,11 +148,13 @@ def _impact(
     by_page = not gathered.council.genesis.probe
     if by_page:
         colours = impact.answered(seen)
-        if not colours:
-            return Impact(signs=tuple(signs[:MAX_SIGNS]))
-    opened_ms = gathered.opened_ms
+    opened_ms, end_ms = gathered.opened_ms, gathered.closed_ms or gathered.newest_ms
     objective = gathered.council.manifest.objective
     bad = impact.during(impact.bad_spans(colours), opened_ms, gathered.closed_ms, objective.hold_ms)
+    # The engine's history is finer, and notifications were made from it, but it may have gaps.
+    is_recorded = covers((it.at_ms for it in seen), opened_ms, end_ms, MOST_GAP_MS)
+    if probes.bad and not (bad and is_recorded):
+        bad = probes.bad
     if before:
         # What had failed before this incident began was another's doing.
         bad = tuple(
@@ -153,6 +162,9 @@ def _impact(
             for since_ms, end_ms in bad
             if not end_ms or end_ms > opened_ms
         )
+    evidence = "" if bad else _evidence_of_no_impact(gathered, probes, seen)
+    if not bad and not evidence:
+        return Impact(signs=tuple(signs[:MAX_SIGNS]), failed_probes=probes.failed)
     served = [
         permille
         for graph in filter(None, [impact.served(seen)])
@@ -167,7 +179,34 @@ def _impact(
         shared_with=(*before, *_may_hurt(gathered, gathered.meanwhile, seen)) if bad else (),
         signs=tuple(signs[:MAX_SIGNS]),
         by_page=by_page,
+        evidence=evidence,
+        failed_probes=probes.failed,
     )
+
+
+def _evidence_of_no_impact(
+    gathered: Gathering, probes: ProbeEvidence, seen: Sequence[ScreenState]
+) -> str:
+    """Name the successful measurements that cover the whole incident; empty if there are none."""
+    assert gathered.incident is not None, "only an incident in the ledger has an impact"
+    counted, manifest = gathered.beside.felt, gathered.council.manifest
+    if counted is not None and counted.subject:
+        return ""
+    if any(
+        is_outside(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS
+        for it in agreed_signs(gathered.incident, gathered.council)
+    ):
+        return ""
+    if not gathered.council.genesis.probe:
+        count = probes.succeeded if probes.is_complete else 0
+        return f"{count} probe{'s' if count > 1 else ''} succeeded" if count else ""
+    # The SLO probe's row stays on screen when the probe stops; only a row that changes is data.
+    rows = [(it.at_ms, it.slo) for it in seen if it.slo is not None]
+    measured = [at for (_, old), (at, new) in pairwise(rows) if new.green and new != old]
+    end_ms = gathered.closed_ms or gathered.newest_ms
+    if covers(measured, gathered.opened_ms, end_ms, MOST_GAP_MS):
+        return "the SLO probe succeeded throughout"
+    return ""
 
 
 def _may_hurt(

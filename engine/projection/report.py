@@ -11,6 +11,7 @@ import msgspec
 from engine.account.deeds import done_by, failed_in
 from engine.cluster.action_catalogue import tag_of
 from engine.council import Council, Happening, IncidentStatus
+from engine.council.entry_times import Timestamp
 from engine.council.state import Incident, Proposal
 from engine.council.voting import is_carried
 from engine.projection.commands import proposal_to_show, would_do
@@ -57,6 +58,8 @@ class Account(msgspec.Struct):
     """What people said and ordered meanwhile."""
     failed: bool = False
     """Whether the swarm has tried to act, and could not."""
+    times_observed: bool = True
+    """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
 
     @property
     def fits(self) -> bool | None:
@@ -82,7 +85,7 @@ class Accounts:
                 for held in self._council.open_incidents:
                     self._hear(self.found.get(held.key), it)
             incident = self._council.incidents.get(it.incident) if it.incident else None
-            if incident is None or it.kind == "ignored":
+            if incident is None or it.kind in ("ignored", "probe-summary"):
                 continue
             account = self.found.get(incident.key)
             if account is None:
@@ -90,6 +93,17 @@ class Accounts:
             self._tell(account, incident, it, received_ms)
         for incident in self._council.open_incidents:
             self._see(self.found.get(incident.key), incident)
+
+    def take(self, happenings: Sequence[Happening], time: Timestamp) -> None:
+        """Take in the next entry's events, allowing for a clock step before that entry."""
+        if time.step_ms:
+            for account in (it for it in self.found.values() if not it.closed_ms):
+                account.opened_ms += time.step_ms
+                account.planned_ms += time.step_ms if account.planned_ms else 0
+        self.ordered(happenings, time.at_ms)
+        for it in happenings:
+            if it.kind in ("opened", "closed") and it.incident in self.found:
+                self.found[it.incident].times_observed &= time.is_observed
 
     def since(self, since_ms: int) -> list[Account]:
         """Every incident that was open after ``since_ms`` and that more than one agent saw."""
@@ -103,7 +117,7 @@ class Accounts:
     def _tell(self, account: Account, incident: Incident, it: Happening, at_ms: int) -> None:
         self._see(account, incident)
         if it.kind == "closed":
-            account.closed_ms = at_ms
+            account.closed_ms = max(account.opened_ms, at_ms)
         chosen = proposal_to_show(incident, self._council)
         if chosen is not None and (it.kind in _PLANNED or self._is_carried(chosen, it)):
             account.planned_ms = account.planned_ms or at_ms

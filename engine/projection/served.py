@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from engine.account.felt import is_discontinuous
 from engine.agents.own_questions import WAITED_MS, lately
 from engine.stream.state import Health, LinkRow
 from engine.telemetry.series import LinkSeries
@@ -20,7 +21,9 @@ from engine.vocabulary import Tried
 __all__ = ["Served"]
 
 WELL, SLOW, FAILING, HANGING = "found well", "slow", "failing", "hanging"
-UNASKED = "not asked any more"
+UNASKED = "no data"
+MAX_SUCCESS_AGE_MS = 120_000
+"""An older success is no evidence about the present: probes run several times a minute."""
 MOST_TRIED = 32
 """Answers to agents that are remembered: each asks every few seconds while something is wrong."""
 _HEALTH = {
@@ -52,6 +55,7 @@ class Served:
         self._tried: deque[Tried] = deque(maxlen=MOST_TRIED)
         self._well_ms: dict[Link, int] = {}
         """When users were served last."""
+        self._told_ms = 0
 
     def hear(self, tried: Tried) -> None:
         """Take in how an agent was served."""
@@ -68,6 +72,10 @@ class Served:
         found = dict(rows)
         if window.awaits_all:
             return found
+        if self._told_ms and is_discontinuous(now_ms - self._told_ms):
+            self._since, self._well_ms = {}, {}
+            self._tried.clear()
+        self._told_ms = now_ms
         asked = {it: series for it, series in window.links.items() if window.is_own_page(it)}
         self._since = {it: since for it, since in self._since.items() if it in asked}
         self._well_ms = {it: at_ms for it, at_ms in self._well_ms.items() if it in asked}
@@ -118,6 +126,8 @@ class Served:
             word = HANGING if answers[0].took_ms >= WAITED_MS else FAILING
             since_ms = min(it.failing_ms for it in answers)
             return word, max(since_ms, self._well_ms.get(link, 0))
+        if now_ms - answers[0].at_ms > MAX_SUCCESS_AGE_MS:
+            return UNASKED, answers[0].at_ms
         self._well_ms[link] = max(self._well_ms.get(link, 0), answers[0].at_ms)
         own = lately(series, 0, now_ms)
         return (SLOW, own.asked_ms) if own.late else (WELL, answers[-1].at_ms)

@@ -12,6 +12,7 @@ from engine.codec import Malformed, encode
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.council import Council, Happening, voting
+from engine.council.entry_times import HORIZON, Reports, Timestamp, agreed, collect
 from engine.council.packing import Packer, unpacker_of
 from engine.council.state import Incident
 from engine.projection.commands import NOTHING, would_do
@@ -26,6 +27,7 @@ from engine.vocabulary import (
     AgentId,
     Digest,
     Entry,
+    EntryTimes,
     Explained,
     IncidentKey,
     Recovered,
@@ -43,6 +45,11 @@ MAX_INCIDENTS = 8
 MAX_OPERATIONS = 12
 """Operations of one batch that are named; the others are counted."""
 _SAID_BY_ITS_CONSEQUENCE = frozenset({"certified", "elapsed", "probed", "acted on"})
+_NOT_SHOWN = frozenset({"entry-times", "probe-summary"})
+TOLERANCE_MS = 2_000
+"""A time of receipt that is this close to the agents' time stays, so that screens do not jump."""
+AWAIT_TIMES_MS = 3_000
+"""How long the end of an incident waits for the agents' times before it is notified."""
 _NO_PLAN = "nobody has a plan"
 """Why the council ends an attempt in which nothing was proposed."""
 _SHORTER = {"awaiting approval": "asks"}
@@ -50,6 +57,7 @@ _SHORTER = {"awaiting approval": "asks"}
 _KEPT = (
     *("_by_certificate", "_timelines", "_proven", "_convicted", "_batches"),
     *("opened_ms", "closed_ms", "certificates"),
+    *("_reports", "_applied"),
 )
 """What a story goes on from."""
 _EVERYWHERE = frozenset(
@@ -58,7 +66,10 @@ _EVERYWHERE = frozenset(
 
 
 class Story:
-    """What happened, incident by incident, with the time at which the engine learnt of it."""
+    """What happened, incident by incident.
+
+    An entry first has its time of receipt, and is corrected when the agents' times for it follow.
+    """
 
     def __init__(
         self,
@@ -66,6 +77,8 @@ class Story:
         resources: Mapping[str, Binding] = NOTHING,
         after: Epochs | None = None,
         most: int = MAX_INCIDENTS,
+        *,
+        is_dated: bool = False,
     ) -> None:
         """Follow what ``council`` folds.
 
@@ -74,7 +87,12 @@ class Story:
             resources: what services are bound to.
             after: where the log has come to, for a council that does not stand before its first entry.
             most: incidents whose timelines are kept.
+            is_dated: whether entries come with their final times, which need no correction.
         """
+        self._is_dated = is_dated
+        self._reports: Reports = {}
+        self._applied: dict[int, Timestamp] = {}
+        """The time that each of the newest entries has here."""
         self._council = council
         self._most = most
         self.resources = resources
@@ -101,6 +119,8 @@ class Story:
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
         """Take in the next entry and what the council made of it."""
         self._epochs.take(entry)
+        if not self._is_dated and self._council.law.fold >= EntryTimes.SINCE:
+            self._take_times(entry, received_ms)
         batch = LedgerRow(
             entry.sequence_number,
             entry.view,
@@ -124,6 +144,67 @@ class Story:
         """The newest batches."""
         return tuple(self._batches)
 
+    def awaits_times(self, now_ms: int) -> bool:
+        """Check whether an incident has just closed and the agents' times for that are still due."""
+        closings = (it.closed_at for it in self._council.incidents.values() if it.status.is_closed)
+        times = (self._applied.get(number) for number in closings)
+        return any(
+            it is not None and not it.is_observed and 0 <= now_ms - it.at_ms < AWAIT_TIMES_MS
+            for it in times
+        )
+
+    # --- the agents' times ----------------------------------------------------------------------
+
+    def _take_times(self, entry: Entry, received_ms: int) -> None:
+        genesis = self._council.genesis
+        for number in collect(self._reports, entry, genesis):
+            time, old = agreed(self._reports[number], genesis), self._applied.get(number)
+            if time is None or old is None:
+                continue
+            if abs(time.at_ms - old.at_ms) <= TOLERANCE_MS:
+                time = time._replace(at_ms=old.at_ms)
+            self._applied[number] = time
+            if time.at_ms != old.at_ms:
+                self._move_entry(number, time.at_ms - old.at_ms)
+            if time.step_ms != old.step_ms:
+                self._step_clock(number, time.step_ms - old.step_ms)
+        self._applied[entry.sequence_number] = Timestamp(received_ms)
+        self._applied.pop(entry.sequence_number - HORIZON, None)
+        self._reports.pop(entry.sequence_number - HORIZON, None)
+
+    def _move_entry(self, number: int, by_ms: int) -> None:
+        """Move everything that happened in entry ``number``."""
+        for key in self._timelines:
+            self._move_incident(key, range(number, number + 1), by_ms)
+        for place, batch in enumerate(tuple(self._batches)):
+            if batch.sequence_number == number:
+                self._batches[place] = replace(batch, at_ms=batch.at_ms + by_ms)
+        for place in range(-1, -len(self.news) - 1, -1):
+            event = self.news[place]
+            if _place_of(event) < number:
+                break
+            if _place_of(event) == number:
+                self.news[place] = _moved(event, by_ms)
+
+    def _step_clock(self, number: int, step_ms: int) -> None:
+        """Move the past of each incident that was open at a clock step before entry ``number``."""
+        for key, incident in self._council.incidents.items():
+            is_open = not incident.status.is_closed or incident.closed_at >= number
+            if key in self._timelines and incident.opened_at < number and is_open:
+                self._move_incident(key, range(number), step_ms)
+
+    def _move_incident(self, key: IncidentKey, numbers: range, by_ms: int) -> None:
+        timeline = self._timelines[key]
+        for place, row in enumerate(tuple(timeline)):
+            if row.sequence_number in numbers:
+                timeline[place] = replace(row, at_ms=row.at_ms + by_ms)
+        if (incident := self._council.incidents.get(key)) is None:
+            return
+        if key in self.opened_ms and incident.opened_at in numbers:
+            self.opened_ms[key] += by_ms
+        if key in self.closed_ms and incident.closed_at in numbers:
+            self.closed_ms[key] += by_ms
+
     # --- over a restart -------------------------------------------------------------------------
 
     def state(self) -> bytes:
@@ -144,10 +225,12 @@ class Story:
             head, epochs, *parts = cast("list[Any]", unpacker_of(dict(kinds))(packed))
         except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
             raise Malformed(f"timelines: {error}") from None
-        if tuple(names) != _KEPT:
+        # Format 3 kept no times of agents.
+        if tuple(names) not in (_KEPT, _KEPT[:-2]):
             raise Malformed("timelines have other parts in this release")
         self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
-        for name, part in zip(_KEPT, parts, strict=True):
+        self._reports, self._applied = {}, {}
+        for name, part in zip(names, parts, strict=True):
             setattr(self, name, part)
         told = {
             row: Event(Lane.TIMELINE, key, timeline=row)
@@ -160,6 +243,8 @@ class Story:
     # --- telling --------------------------------------------------------------------------------
 
     def _tell(self, happening: Happening, at_ms: int) -> None:
+        if happening.kind in _NOT_SHOWN:
+            return
         key = self._incident_of(happening)
         if key is not None:
             self._note_times(happening, key, at_ms)
@@ -291,6 +376,13 @@ class Story:
 def _was_planned(incident: Incident | None) -> bool:
     """Whether there was ever a plan for ``incident``."""
     return incident is None or any(it.proposals for it in incident.attempts)
+
+
+def _moved(event: Event, by_ms: int) -> Event:
+    if event.ledger is not None:
+        return replace(event, ledger=replace(event.ledger, at_ms=event.ledger.at_ms + by_ms))
+    assert event.timeline is not None, "a story tells of batches and of incidents"
+    return replace(event, timeline=replace(event.timeline, at_ms=event.timeline.at_ms + by_ms))
 
 
 def _place_of(event: Event) -> int:

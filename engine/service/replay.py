@@ -19,6 +19,7 @@ from engine.codec import Malformed, decode
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.council import Council
+from engine.council.entry_times import dated
 from engine.ledger.archives import looking_at
 from engine.ledger.lie_evidence import convicts
 from engine.ledger.replay import Replay
@@ -35,6 +36,8 @@ from engine.vocabulary import Entry, TraceEvent
 
 MAX_FRAMES = 100_000
 """A ledger with more entries is shown from its newest ones; the fold begins at the first all the same."""
+MAX_JITTER_MS = 5_000
+"""By how much the times of entries and of the engine's history may be out of order."""
 _PAGE = 512
 
 Stamped = tuple[Entry, int, int]
@@ -60,6 +63,8 @@ def read_recording(ledger: Path, progress: Progress = lambda _: None) -> Recordi
     frames: list[Frame] = []
     verifier = Ed25519Verifier()
     replay = Replay(Council(genesis, rules, manifest, verifier, convicts(verifier)))
+    stored = ((entry, received_ms, at_ns) for entry, at_ns, received_ms in entries)
+    entries = [(entry, at_ns, time.at_ms) for entry, time, at_ns in dated(stored, genesis)]
     for frame in frames_of(replay, entries, seen, events):
         frames.append(frame)
         if len(frames) % _PAGE == 0:
@@ -97,15 +102,20 @@ def frames_of(
                 projection.heard(remembered.vitals(what), now_ms)
                 continue
             case ScreenState():
-                now_ms = max(now_ms, what.at_ms)
+                now_ms = _advanced(now_ms, what.at_ms)
                 remembered.see(what)
             case (entry, _, received_ms):
-                now_ms = max(now_ms, received_ms)
+                now_ms = _advanced(now_ms, received_ms)
                 projection.ordered(entry, replay.apply(entry), received_ms)
                 if not seen:
                     for vitals in remembered.voters(entry):
                         projection.heard(vitals, now_ms)
         yield Frame(at_ns, remembered.beside(projection.state(now_ms), now_ms))
+
+
+def _advanced(now_ms: int, at_ms: int) -> int:
+    """Return the replay's next time: it ignores jitter, but follows a clock that was set back."""
+    return now_ms if 0 < now_ms - at_ms < MAX_JITTER_MS else at_ms
 
 
 # --- files ------------------------------------------------------------------------------------------

@@ -40,6 +40,8 @@ class PastIncident(Row, frozen=True):
     """What people wrote last."""
     is_sure: bool = False
     """Whether its cause may be told as a fact."""
+    times_observed: bool = False
+    """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
 
     @property
     def done(self) -> str:

@@ -75,6 +75,7 @@ from engine.vocabulary.names import (
     Value,
 )
 from engine.vocabulary.node_joins import JoinTokenCreated, NodeJoined
+from engine.vocabulary.observations import EntryTime, EntryTimes, ProbeRun, ProbeSummary
 from engine.vocabulary.orders import (
     Accepted,
     Acknowledged,
@@ -169,6 +170,8 @@ __all__ = [
     "Ending",
     "Enrolled",
     "Entry",
+    "EntryTime",
+    "EntryTimes",
     "Evidence",
     "Expired",
     "Explained",
@@ -196,6 +199,8 @@ __all__ = [
     "Plan",
     "Policy",
     "Post",
+    "ProbeRun",
+    "ProbeSummary",
     "Probed",
     "Proposed",
     "Reach",

@@ -34,6 +34,7 @@ from engine.vocabulary.findings import (
 )
 from engine.vocabulary.names import AgentId, AuthorId, Digest, IncidentKey
 from engine.vocabulary.node_joins import JoinTokenCreated, NodeJoined
+from engine.vocabulary.observations import EntryTimes, ProbeSummary
 from engine.vocabulary.orders import (
     Accepted,
     Acknowledged,
@@ -106,6 +107,8 @@ Operation = (
     | ActedAlone
     | Expired
     | Told
+    | EntryTimes
+    | ProbeSummary
     | Edited
     | Enrolled
     | Moved

@@ -46,7 +46,7 @@ def test_without_a_live_run_the_newest_that_was_is_taken_and_named(
 
     said = capsys.readouterr()
     assert [row["key"] for row in json.loads(said.out)] == [CHECKOUT]
-    assert said.err == f"no run is alive; this is the newest that was: {run}\n"
+    assert said.err.startswith(f"no run is alive; this is the newest that was: {run}\n")
 
 
 def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -49,20 +49,23 @@ def test_incidents_are_listed_before_the_probe_has_said_anything(tmp_path: Path)
 def test_a_ledger_that_grew_is_folded_from_where_it_was_left(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(index, "HORIZON", 3)
     court, cache = mended(), tmp_path / "cache"
     ledger = write_down(court, tmp_path)
     Past(ledger, cache).all()
     passing(court)
     write_down(court, tmp_path)
     asked = []
-    entries = LedgerFold.entries
+    follow = LedgerFold.follow_dated
     monkeypatch.setattr(
-        LedgerFold, "entries", lambda *args: asked.append(args[1]) or entries(*args)
+        LedgerFold,
+        "follow_dated",
+        lambda *args: asked.append(args[1].epochs.head[0] + 1) or follow(*args),
     )
 
     grown = Past(ledger, cache).all()
 
-    assert asked == [len(court.log) - 4]
+    assert min(asked) == len(court.log) - 4 - 3
     assert grown == Past(ledger, tmp_path / "another").all()
 
 
@@ -70,6 +73,7 @@ def test_a_ledger_that_grew_is_folded_from_where_it_was_left(
 def test_it_does_not_matter_how_often_somebody_looked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int
 ) -> None:
+    monkeypatch.setattr(index, "HORIZON", 2)
     monkeypatch.setattr(index, "STATE_EVERY", 3)
     court = mended()
     passing(court)

@@ -88,7 +88,7 @@ def test_without_a_probe_nobody_claims_to_know_what_users_felt(tmp_path: Path) -
 
     assert it.summary.startswith("Payments crashed. The swarm restarted")
     assert it.times.notice_ms is None
-    assert "No probe measured" in write(it, Format.TEXT)
+    assert "No data" in write(it, Format.TEXT)
 
 
 def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
