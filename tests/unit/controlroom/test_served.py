@@ -10,11 +10,12 @@ from controlroom.console.draw.fleet import fleet_lines
 from controlroom.console.draw.incident import top_line
 from controlroom.console.draw.slo import slo_lines
 from controlroom.console.plain_text import lines
+from controlroom.shared.served import served
 from controlroom.shared.store import Store
 from controlroom.window.cards import Text, incident_card
 from engine.projection import Projection
 from engine.stream.connection import Connected, Received
-from engine.stream.state import IncidentRow, ScreenState
+from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.wire import Snapshot
 from engine.telemetry.samples import LinkSeen
 from engine.telemetry.sliding_window import USERS, SlidingWindow
@@ -172,3 +173,16 @@ def test_what_begins_to_hurt_users_comes_before_what_was_chosen_earlier() -> Non
 
     store.look_at(row.key)
     assert store.shown.incident == row, "whoever wants to see it still can"
+
+
+def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
+    window = SlidingWindow(replace(MANIFEST, call=()), awaits_all=False)
+    window.add(LinkSeen(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
+    window.add(LinkSeen(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
+    projection = Projection(Court().council, window)
+
+    fresh, stale = (served(projection.state(NOW_MS + it)) for it in (1_000, 180_000))
+
+    assert fresh is not None
+    assert stale is not None
+    assert (fresh.health, stale.health, stale.word) == (Health.OK, Health.UNKNOWN, "no data")
