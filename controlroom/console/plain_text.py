@@ -7,6 +7,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime, tzinfo
 
 import msgspec
+from msgspec.structs import replace
 
 from controlroom.shared.drills import news
 from controlroom.shared.recording_player import PlaceLike
@@ -37,7 +38,10 @@ def lines(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> lis
         ),
     ]
     said = [_line(new.at_ms, what, text, zone) for what, text in facts]
-    _, entries = growth(old.timeline, new.timeline)
+    # An entry whose time was corrected is not news.
+    known = {replace(it, at_ms=0) for it in old.timeline} if old.timeline != new.timeline else ()
+    grown = growth(old.timeline, new.timeline)[1]
+    entries = [it for it in grown if replace(it, at_ms=0) not in known]
     said += [
         _line(entry.at_ms, entry.kind, _told(entry), zone)
         for entry in entries

@@ -27,6 +27,8 @@ class Felt(Part, frozen=True):
     """Since when users are served again; 0 while they are not."""
     since_ms: int = 0
     """When they got the first bad answer, where somebody asks as one of them."""
+    evidence: str = ""
+    """With ``is_kept``, the measurements that show it: ``3 probes succeeded``."""
 
 
 class Cause(Part, frozen=True):

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from engine.account.deeds import doer
 from engine.account.felt import LEAST_PERMILLE
 from engine.account.making import is_about_database
-from engine.account.model import Account, Alert, Called, Cause, Change, Deed
+from engine.account.model import Account, Alert, Called, Cause, Change, Deed, Felt
 from engine.account.phrases import BROKE, NO_LOGIN, TOLD, in_tense, listed
 from engine.cluster.fleet_manifest import OUTSIDE
 from engine.council.state import IncidentStatus
@@ -120,15 +120,20 @@ def headline(account: Account) -> str:
 def summary(account: Account, noticed: str = "") -> str:
     """All of it in a few sentences, for whoever reads no further."""
     felt = account.felt
-    kept = f"; {promised(felt.subject)} went on working for users" if felt.is_kept else ""
+    kept = f"; {no_impact(felt)}" if felt.is_kept else ""
     return f"{headline(account)}{kept}. {story(account, noticed)}"
+
+
+def no_impact(felt: Felt) -> str:
+    """Return ``no user impact was measured: 3 probes succeeded``."""
+    return ": ".join(filter(None, ("no user impact was measured", felt.evidence)))
 
 
 def lost(account: Account) -> str:
     """What it cost those who use it, as far as that was counted; empty where nobody knows."""
     felt = account.felt
     if felt.is_kept:
-        return f"nothing that users felt: {promised(felt.subject)} went on working"
+        return no_impact(felt)
     if felt.failed:
         of_all = f" of {about(felt.asked)}" if felt.asked else ""
         return f"about {about(felt.failed)}{of_all} requests of users failed"

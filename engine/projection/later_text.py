@@ -21,6 +21,7 @@ from engine.vocabulary import (
     Edited,
     Ended,
     Enrolled,
+    EntryTimes,
     Expired,
     Explained,
     Invited,
@@ -30,6 +31,7 @@ from engine.vocabulary import (
     NodeJoined,
     Outdated,
     Paused,
+    ProbeSummary,
     Remarked,
     Resumed,
     Sighted,
@@ -65,12 +67,14 @@ Newest = (
     | Eased
     | Edited
     | Enrolled
+    | EntryTimes
     | Expired
     | Invited
     | JoinTokenCreated
     | Moved
     | NodeJoined
     | Outdated
+    | ProbeSummary
     | Told
 )
 
@@ -117,6 +121,10 @@ def _describe_newest(operation: Newest) -> str:  # noqa: C901 -- one line an ope
             return f"what shows it: {_sources_in_words(operation.sources)}"
         case Cleared():
             return f"well again: {_sources_in_words(operation.sources)}"
+        case EntryTimes():
+            return f"records the times of {len(operation.times)} entries"
+        case ProbeSummary():
+            return f"records the results of {sum(it.count for it in operation.runs)} probes"
         case Eased():
             return f"the trouble was going before anything was done (attempt {operation.attempt})"
         case Outdated():

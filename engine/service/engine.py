@@ -569,6 +569,9 @@ class Engine:
         kept = read_beside(self._paths.sightings)
         feelings = Feelings({key: it.felt for key, it in kept.items() if it.felt is not None})
         while True:
+            if self._projection.story.awaits_times(self._clock.unix_ms()):
+                await asyncio.sleep(SHOW_EVERY_S)
+                continue
             feelings.see(self._shown, [it.key for it in self._council.open_incidents])
             situation = situation_of(
                 self._replay,

@@ -45,6 +45,8 @@ from engine.vocabulary import (
     Ended,
     Ending,
     Enrolled,
+    EntryTime,
+    EntryTimes,
     Expired,
     Explained,
     Frozen,
@@ -63,6 +65,7 @@ from engine.vocabulary import (
     Policy,
     Post,
     Probed,
+    ProbeSummary,
     Proposed,
     Recovered,
     Refused,
@@ -110,6 +113,12 @@ def nothing(_: Court) -> None:
 
 def is_open(court: Court) -> None:
     court.open()
+
+
+def is_closed(court: Court) -> None:
+    court.open()
+    court.probe_says(green=True, held_ms=60_000)
+    court.recover()
 
 
 def is_proposed(court: Court) -> None:
@@ -289,6 +298,8 @@ TABLE: dict[type[Operation], Row] = {
     Upgraded: Row(nothing, lambda c, a: Upgraded(c.command(), encode(CAREFUL)), (OPERATOR,)),
     Cited: Row(is_open, lambda c, a: Cited(CHECKOUT, SOURCES), AGENTS),
     Cleared: Row(is_cited, lambda c, a: Cleared(CHECKOUT, SOURCES), AGENTS),
+    EntryTimes: Row(is_open, lambda c, a: EntryTimes((EntryTime(1, 7),)), AGENTS),
+    ProbeSummary: Row(is_closed, lambda c, a: ProbeSummary(CHECKOUT, ()), AGENTS),
     Eased: Row(is_open, lambda c, a: Eased(CHECKOUT, 1), AGENTS),
     Outdated: Row(is_proposed, lambda c, a: Outdated(CHECKOUT, c.proposal.digest), AGENTS),
     Altered: Row(
@@ -374,7 +385,9 @@ def test_convicted_agent_is_ignored(kind: type[Operation]) -> None:
 
 
 @pytest.mark.parametrize(
-    "kind", [it for it in TABLE if it is not Told], ids=lambda kind: kind.__name__
+    "kind",
+    [it for it in TABLE if it not in (Told, EntryTimes, ProbeSummary)],
+    ids=lambda kind: kind.__name__,
 )
 def test_second_identical_operation_is_ignored(kind: type[Operation]) -> None:
     court, row = court_with_everything(), TABLE[kind]
