@@ -32,6 +32,7 @@ _QUOTED = (
 )
 _CREDENTIAL_NAME = (
     r"(?:(?i:pass(?:word|wd|phrase|code)|secret|token|credential|cookie|api_?key|sess(?:ion)?_?id|phpsessid)"
+    r"(?i:(?:_(?!file|path|dir)[a-z0-9]{1,20}){1,3})?"
     r"|(?:(?<![A-Za-z])|(?<=[a-z])(?=[A-Z]))"
     r"(?i:pass|pwd?|psk|key|auth|session|sid|sig|signature|salt|otp|totp|pin|jwt|bearer|hmac|csrf|xsrf|cv[vc]2?))"
     r"(?i:s|\d|[_-]?(?:base|confirm(?:ation)?|digest|hash|id|value|data|string|code|new|old|b64|base64))?"
@@ -66,7 +67,7 @@ _SQL_LITERAL = re.compile(
 _SQL_LIST = re.compile(r"(?i)\b(values|in)\s*\((?!\s*select\b).*")
 _SQL_OPERAND = re.compile(
     # Laravel inserts parameters without quotes, and MySQL accepts double quotes.
-    r"""(?i)((?:[!<>]?=|\s[<>]|\bi?like\b)\s*+)(?![$?%:<`]|"\w+"\.|\w+\.[a-z_]+\b(?!@))"""
+    r"""(?i)((?:[!<>]?=|\s[<>](?![a-z]+>)|\bi?like\b)\s*+)(?![$?%:<`]|"\w+"\.|\w+\.[a-z_]+\b(?!@))"""
     r"""(?:"[^"\n]*"?|.+?(?=\s+(?:and|or|where|limit|order|group|returning)\b|[,);\n]|\Z))"""
 )
 _RULES = tuple(
@@ -98,7 +99,7 @@ _RULES = tuple(
         (r"""(\bAUTH["']?,? )(?!failed|<|called).+""", rf"\1{SECRET}"),
         (
             (
-                r"(?i)(\b(?:pass(?:word|phrase)|secret|token|api[ _-]?key|identified by)(?: is| was)? )"
+                r"(?i)(\b(?:pass(?:word|phrase)|pwd?|secret|(?<!unexpected )token|api[ _-]?key|identified by)(?: is| was)? )"
                 rf"(?:{_QUOTED}|(?=\S{{0,64}}[\d!#$%^*@])(?!<)\S{{4,}})"
             ),
             rf"\1{SECRET}",
@@ -166,8 +167,20 @@ def _without_value(match: re.Match[str]) -> str:
     value, placeholder = match["value"], SECRET if match["secret"] else VALUE
     if _NOT_SECRET.fullmatch(value) and (len(value) < 4 or any(map(str.isalpha, value))):
         return match[0]
+    if _is_about_file(match):
+        return match[0]
     closers = _CLOSERS.search(value) if value[0] not in "\"'\\[{" else None
     return f"{match['head']}{placeholder}{closers[0] if closers else ''}"
+
+
+def _is_about_file(match: re.Match[str]) -> bool:
+    """Check for ``/etc/ssl/server.key: not found`` and ``cannot load key: /etc/ssl/server.key``."""
+    if (match["secret"] or "").lower() != "key" or not match["head"].endswith(": "):
+        return False
+    before = match.string[max(0, match.start() - 80) : match.start()]
+    return bool(
+        re.search(r"/[\w.-]+\.\Z", before) or re.match(r"(?:/[a-z][\w.-]*){2}", match["value"])
+    )
 
 
 def _without_sql_literals(text: str) -> str:

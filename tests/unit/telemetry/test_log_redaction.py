@@ -31,6 +31,8 @@ Command 'mysqldump -u app -p«tiger» shop' failed
 curl -u app:«tiger» failed
 login with password '«tiger»' failed
 the password is «hunter2»
+logged in with pw «hunter2»
+DATABASE_PASSWORD_PROD=«tiger» api_key_live: «lion»
 Cookie: theme=«dark»; _shop=«abcdef»
 {'Set-Cookie': '«a=bcd; e=fgh»'}
 Authorization: «Token abcdef»
@@ -73,6 +75,9 @@ could not extend file "base/16384/2619_fsm": No space left on device
 could not open output file "/var/backups/website-2026-12-26-0900.dump"
 django.template.exceptions.TemplateSyntaxError: Invalid filter: 'money'
 KeyError: 'customer_id'
+SyntaxError: Unexpected token '<' in JSON at position 0
+cannot load certificate key "/etc/ssl/website/server.key": BIO_new_file() failed
+cannot load key: /etc/ssl/website/server.key
 duplicate key value violates unique constraint "index_users_on_email"
 PG::ReadOnlySqlTransaction: ERROR: cannot execute UPDATE in a read-only transaction
 connect() failed (111: Connection refused), upstream: "http://172.18.0.4:3000/issues"
@@ -101,6 +106,12 @@ def test_a_secret_or_personal_value_is_removed(marked: str) -> None:
 @pytest.mark.parametrize("line", NEEDED)
 def test_what_a_responder_needs_stays(line: str) -> None:
     assert redact_example(line) == line
+
+
+def test_a_statement_keeps_its_shape() -> None:
+    found = redact_example("SELECT a FROM t WHERE b = 'x' AND c > 17 LIMIT $1")
+
+    assert found == "SELECT a FROM t WHERE b = <value> AND c > <value> LIMIT $1"
 
 
 def test_a_private_key_over_several_lines_is_removed() -> None:
