@@ -19,6 +19,7 @@ __all__ = [
     "WANTED_GONE",
     "Course",
     "Event",
+    "Hold",
     "Life",
     "Phase",
     "State",
@@ -37,6 +38,16 @@ LEAST_START_MS = 30_000
 """And so long at least where all were quicker: a new release may unpack or migrate first."""
 SLOWER_TIMES = 2
 """By how much a start may outlast the longest that was watched."""
+MIN_RESTART_GRACE_MS = 60_000
+"""A process that a person or a deployment started is not restarted sooner, however fast earlier starts were."""
+START_OUTAGE_MS = 25_000
+"""Requests may fail this long during a start, unless the service is known to start more slowly."""
+STOP_OUTAGE_MS = 20_000
+"""Requests may fail this long after somebody stopped a service: the stop may be the first half of a restart."""
+MAX_FIRST_START_MS = 35_000
+"""The most that one observed start adds to the usual start: it may have been an outage."""
+MAX_DEPLOYMENT_MS = 1_800_000
+"""A container that has waited longer for its start belongs to a deployment that was given up."""
 WATCHED_MS = 5_000
 """Who hears of a run later than this after it began does not know how long its start took. Whoever is never asked
 a health question within the same time counts as started once its orchestrator calls it up."""
@@ -49,6 +60,8 @@ CLEAN = "code 0"
 """How a run ends that had nothing more to do."""
 NOT_YET = "it has not run yet"
 """What stands there instead of work that has still to be done for the first time."""
+ON_DEMAND = "idle until it is needed"
+"""The exit of a service that its orchestrator starts again at the next request."""
 
 
 class State(StrEnum):
@@ -88,6 +101,14 @@ class Phase(StrEnum):
     """It has ended as was expected of it."""
 
 
+class Hold(StrEnum):
+    """Work in progress that forbids every action on a service; the value is the reason, for people."""
+
+    NONE = ""
+    DEPLOYMENT = "a deployment is in progress"
+    UPGRADE = "a package upgrade is in progress"
+
+
 class Event(msgspec.Struct, frozen=True):
     """Something that happened to a service."""
 
@@ -98,7 +119,7 @@ class Event(msgspec.Struct, frozen=True):
     """Unix milliseconds, as the orchestrator recorded it; else when it was seen."""
 
 
-class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """What a process is going through, by its orchestrator's word alone: that says nothing of ``SERVING``."""
 
     state: State
@@ -113,6 +134,9 @@ class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long its orchestrator lets this start take; 0 where it does not say."""
     ordered_ms: int = 0
     """When somebody wanted this start, where its run began later; else 0."""
+    hold: Hold = Hold.NONE
+    is_unconfirmed: bool = False
+    """Whether the orchestrator is late with its answer, so that this state may be out of date."""
 
 
 class Told(Protocol):
@@ -297,6 +321,30 @@ class View(msgspec.Struct, frozen=True):
     """When somebody's work on it was under way last: until then its callers may suffer from that."""
     brief: int = 0
     """How many runs on end were short and started by nobody knows whom, or after they had broken, or never served."""
+    usual_ms: int = 0
+    """How long a start usually takes; 0 where none was observed."""
+    down_ms: int = 0
+    """When the stop or start began that led to this state, with no good answer in between; 0 for none."""
+
+    @property
+    def outage_from_ms(self) -> int:
+        """The time from which failing requests are an outage, although the service is stopped or starting."""
+        start_ms = max(START_OUTAGE_MS, self.usual_ms * 5 // 4)
+        allowed_ms = STOP_OUTAGE_MS if self.life.state is State.STOPPED else start_ms
+        # The steps of one deployment share one allowance.
+        in_all_ms = (self.down_ms or self.life.since_ms) + STOP_OUTAGE_MS + start_ms
+        return min(self.life.since_ms + allowed_ms, in_all_ms)
+
+    def is_overdue(self, now_ms: int) -> bool:
+        """Check whether the service has been stopped or starting for longer than requests may fail."""
+        is_away = self.life.state is State.STOPPED or self.is_starting(now_ms)
+        return is_away and now_ms >= self.outage_from_ms
+
+    def is_in_grace(self, now_ms: int) -> bool:
+        """Check whether the current process is too new to be restarted."""
+        is_new = self.life.by in _WORKERS and now_ms - self.life.since_ms < MIN_RESTART_GRACE_MS
+        is_unproven = self.life.state in STARTS and not self.serving_ms
+        return self.is_starting(now_ms) or (is_new and is_unproven)
 
     @property
     def may_take_ms(self) -> int:
@@ -352,6 +400,7 @@ def heard(known: View | None, life: Life, at_ms: int, *, is_asked: bool) -> View
         view = msgspec.structs.replace(known, life=life)
     elif known is not None:
         view = View(life, at_ms, 0, known.longest_ms, known.worked_ms, _brief(known, life))
+        view = msgspec.structs.replace(view, usual_ms=known.usual_ms, down_ms=_down_ms(known, life))
     else:
         view = View(life, at_ms)
     if not is_asked and life.up_ms and not view.serving_ms and at_ms - view.met_ms >= WATCHED_MS:
@@ -371,9 +420,19 @@ def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -
         return known
     is_watched = known.met_ms - life.since_ms <= WATCHED_MS
     took_ms = min(at_ms - life.since_ms, UNKNOWN_START_MS) if is_watched and is_timed else 0
+    usual_ms = known.usual_ms
+    if took_ms:
+        usual_ms = max(min(took_ms, usual_ms + MAX_FIRST_START_MS), usual_ms * 3 // 4)
     return msgspec.structs.replace(
-        known, serving_ms=at_ms, longest_ms=max(known.longest_ms, took_ms)
+        known, serving_ms=at_ms, longest_ms=max(known.longest_ms, took_ms), usual_ms=usual_ms
     )
+
+
+def _down_ms(known: View, now: Life) -> int:
+    """Return when the work began that ``now`` continues; 0 if ``now`` begins new work."""
+    was = known.life
+    is_step = was.by in _WORKERS and now.by in _WORKERS and not known.serving_ms
+    return (known.down_ms or was.since_ms) if is_step else 0
 
 
 def _brief(known: View, now: Life) -> int:

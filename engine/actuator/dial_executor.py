@@ -60,7 +60,12 @@ class Turner:
             if known.outcome is not OutcomeKind.NOT_DONE or (mark and mark.report):
                 return known
             handle = self._handle(action)
-            return await self._turn(key, action, handle) if handle else self._not(action, NO_DIAL)
+            if not handle:
+                return self._not(action, NO_DIAL)
+            await self._reader.look(action.service)
+            if hold := self._reader.current_hold(action.service):
+                return self._not(action, str(hold))
+            return await self._turn(key, action, handle)
 
     async def observe(self, key: ActionKey, action: Adjust) -> Report:
         """What came of ``key``: done, not done (and may be performed), or unknown."""

@@ -95,10 +95,11 @@ async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
     from engine.actuator.local_executor import LocalExecutor
     from engine.actuator.unanswered import Unanswered
     from engine.resources.action_marks import Memory
+    from engine.resources.package_upgrades import PackageUpgrades
     from engine.resources.reader import Reader
 
     with closing(Memory(paths.hands)) as memory:
-        reader = Reader(local, memory, clock)
+        reader = Reader(local, memory, clock, upgrades=PackageUpgrades())
         executors |= dict.fromkeys(local, LocalExecutor(local, reader, memory, clock))
         turner = Turner(local, reader, memory, clock)
         waiting = Unanswered(lambda: reader.status)

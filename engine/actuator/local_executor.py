@@ -123,6 +123,8 @@ class LocalExecutor:
         return report
 
     def _objection_to(self, action: Action, binding: LocalBinding, status: ServiceStatus) -> str:
+        if hold := self._reader.current_hold(action.service):
+            return str(hold)
         if not isinstance(action, Deploy) and action.generation != status.generation:
             return "another run is live"
         if isinstance(action, RestartService):

@@ -5,7 +5,6 @@ machine's own network are seen, as the kernel is asked about no other.
 """
 
 import asyncio
-import contextlib
 import os
 import socket
 import time
@@ -27,6 +26,7 @@ from engine.actuator.kernel_sockets import (
     who_waits,
 )
 from engine.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.process.halted import is_stopped, tree_of
 from engine.vocabulary import ServiceName
 
 __all__ = ["Unanswered"]
@@ -136,7 +136,9 @@ class Unanswered:
         # Whose connection it is that waits is worth a closer look: they come and go.
         if processes != self._processes or self._count or now_s - self._looked_s >= HELD_S:
             self._processes, self._looked_s = processes, now_s
-            trees = {it: list(_tree_of(pid, self._proc)) for it, pid in processes.items()}
+            trees = {
+                it: list(tree_of(pid, self._proc, MAX_PROCESSES)) for it, pid in processes.items()
+            }
             self._workers = {
                 it: tuple(pid for pid, has_started in tree if not has_started)
                 for it, tree in trees.items()
@@ -162,7 +164,7 @@ class Unanswered:
     def _is_halted(self, service: str) -> bool:
         """Whether a signal has stopped all who do a service's work: whoever has started others only waits for them."""
         workers = self._workers.get(service, ())
-        return bool(workers) and all(_is_stopped(it, self._proc) for it in workers)
+        return bool(workers) and all(is_stopped(it, self._proc) for it in workers)
 
 
 def _tcp(held: Container[int] | None = None) -> tuple[list[Tcp], bool]:
@@ -192,31 +194,6 @@ def _told(request: bytes) -> Iterator[bytes]:
             yield part
             if is_last(part):
                 return
-
-
-def _is_stopped(pid: int, proc: Path) -> bool:
-    """Whether a process was stopped by a signal: it lives, and does nothing at all."""
-    try:
-        # Its name is any bytes, and may end within a letter.
-        told = (proc / str(pid) / "stat").read_bytes()
-    except OSError:
-        return False
-    return told.rpartition(b")")[2].split()[:1] == [b"T"]
-
-
-def _tree_of(first: int, proc: Path) -> Iterator[tuple[int, bool]]:
-    """A process and those that it has started, directly or not; each with whether it has started any."""
-    rest = [first]
-    for _ in range(MAX_PROCESSES):
-        if not rest:
-            return
-        pid = rest.pop(0)
-        started: list[int] = []
-        with contextlib.suppress(OSError):  # It has gone.
-            for children in (proc / str(pid)).glob("task/*/children"):
-                started += map(int, children.read_text().split())
-        rest += started
-        yield pid, bool(started)
 
 
 def _sockets_of(pid: int, proc: Path) -> Iterator[int]:

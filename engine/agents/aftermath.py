@@ -16,7 +16,7 @@ from engine.agents.exception_surges import outcry
 from engine.agents.lasting_trouble import lasting
 from engine.agents.left_in_peace import is_stopped
 from engine.agents.own_questions import is_kept
-from engine.agents.quitting import has_quit_unmissed
+from engine.agents.quitting import has_quit_unmissed, misses_stopped
 from engine.cluster.fleet_manifest import Manifest
 from engine.life import State
 from engine.senses.bayes import log_bayes_factor
@@ -175,7 +175,7 @@ def _is_well(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms:
         return False  # That it runs once more does not say that it gets done.
     if still_says(window, service, now_ms - TRUE_MS, now_ms) or outcry(window, service, now_ms):
         return False  # Its own log still says what is wrong.
-    if growing_queue(window, service, now_ms):
+    if growing_queue(window, service, now_ms) or misses_stopped(window, service, now_ms):
         return False
     answers = window.answers(service, from_ms, now_ms)
     return all(it is HealthAnswer.WELL for it in answers) and not window.alerts(service)

@@ -36,10 +36,14 @@ def standing_complaint(
 ) -> Complaint | None:
     """What is an incident by itself: nobody reaches a service, or its new release does not start.
 
-    That one pod of several does not work is left to the orchestrator.
+    That one pod of several does not work is left to Kubernetes. Docker replaces no replica, so there one is enough.
     """
+    for it in complaints_of(window, service, now_ms):
+        after_ms = it.meaning.incident_after_ms
+        if after_ms is not None and now_ms - it.since_ms >= after_ms:
+            return it
     # Beside one that hurts nobody yet, something else may have stood for long.
-    found = _of_all(window, service, now_ms)
+    found = [it for it in _of_all(window, service, now_ms) if it.meaning.incident_after_ms is None]
     said = next((it for it in found if not it.is_new_release or _stands(it, now_ms)), None)
     view = window.life(service)
     if said is None or not _stands(said, now_ms):
@@ -47,6 +51,11 @@ def standing_complaint(
     # A slow start looks like a fault, and has as long as its owner allows it.
     is_awaited = said.meaning.may_pass and view is not None and view.is_coming(now_ms)
     return None if is_awaited and not said.is_new_release else said
+
+
+def has_failing_replica(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether one replica fails while others work, and the orchestrator will not replace it."""
+    return any(it.is_of_one_replica for it in complaints_of(window, service, now_ms))
 
 
 def complaint_for_people(
@@ -79,9 +88,9 @@ def told_to_people(window: SlidingWindow, plan: Plan, now_ms: int) -> Judgement 
 
 
 def _of_all(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Complaint]:
-    """What is about more than some of a service's pods."""
+    """What is about more than some of a service's pods, or about a replica that nothing replaces."""
     said = complaints_of(window, service, now_ms)
-    return [it for it in said if it.is_new_release or not it.serves]
+    return [it for it in said if it.is_new_release or not it.serves or it.is_of_one_replica]
 
 
 def _stands(complaint: Complaint, now_ms: int) -> bool:

@@ -25,11 +25,12 @@ from engine.agents.complaints import standing_complaint
 from engine.agents.exception_surges import outcry
 from engine.agents.judgement import Judgement
 from engine.agents.lasting_trouble import lasting
-from engine.agents.left_in_peace import calm_from_ms, is_stopped
+from engine.agents.left_in_peace import calm_from_ms, dependents_of, is_stopped
 from engine.agents.own_questions import SAID_PERMILLE, broken_promises
 from engine.agents.prediction import forecasts
-from engine.agents.quitting import has_quit, has_quit_unmissed
+from engine.agents.quitting import has_quit, has_quit_unmissed, misses_stopped
 from engine.agents.whereabouts import shows_at
+from engine.cluster.complaints import Complaint
 from engine.cluster.fleet_manifest import Manifest
 from engine.senses.shares import SPANS_MS, Guard, Off, Tally, off, silence
 from engine.telemetry.samples import HealthAnswer
@@ -58,6 +59,8 @@ HALTED_MS = 10_000
 SILENCE_SPAN_MS = 5_500
 SAID_MS = 15_000
 """So long a cause that a log has named still counts."""
+HEALTH_CHECK_MS = 35_000
+"""Docker changes its verdict at the next health check, which by default comes after 30 s."""
 LASTS_MS = 45_000
 """So long a sign of what lasts may stand after its cause."""
 _DEAD_PERMILLE = (0, 600, 960, 990)
@@ -100,15 +103,16 @@ def sudden(
     found = _of_alerts(window, manifest)
     if _can_say(window, now_ms):
         calm = calm_from_ms(window, manifest, now_ms)
+        requests = calm_from_ms(window, manifest, now_ms, of_requests=True)
         for link, series in window.links.items():
             if window.is_own_page(link):
                 continue  # So few answers are no share.
-            found += _of_link(window, link, series, now_ms, over_ms, calm.get(link[1], 0))
-        found += broken_promises(window, now_ms, over_ms, calm)
+            found += _of_link(window, link, series, now_ms, over_ms, requests.get(link[1], 0))
+        found += _of_probes(window, manifest, now_ms, over_ms, requests)
         found += _of_liveness(window, manifest, now_ms, calm, over_ms)
         found += _of_causes(window, manifest, now_ms, calm)
         found += backlogs(window, manifest, now_ms)
-        found += _of_complaints(window, manifest, now_ms)
+        found += _of_complaints(window, manifest, now_ms, calm)
         found += [forecast.anomaly for forecast in forecasts(window, now_ms)]
     return found
 
@@ -185,6 +189,28 @@ def _of_link(
         signal = Signal(callee, SignalKind.TRAFFIC, caller)
         found.append(Anomaly(signal, 0, 1_000, SILENCE_SPAN_MS // 1_000, silent))
     return found
+
+
+def _of_probes(
+    window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int, calm: Mapping[str, int]
+) -> list[Anomaly]:
+    """Return the probes that fail after ``calm``.
+
+    Where a start or a stop is overdue, one such failure confirms those before it: the outage began with them.
+    """
+    found = broken_promises(window, now_ms, over_ms, calm)
+    overdue = {
+        name
+        for spec in manifest.service
+        if (view := window.life(spec.name)) is not None
+        and view.is_overdue(now_ms)
+        and view.is_worked_on(now_ms)
+        for name in (spec.name, *dependents_of(manifest, spec.name))
+    }
+    if not overdue:
+        return found
+    whole = {it.signal: it for it in broken_promises(window, now_ms, over_ms)}
+    return [whole.get(it.signal, it) if it.signal.service in overdue else it for it in found]
 
 
 def _bad(series: LinkSeries, counts: Counts, kind: SignalKind) -> int:
@@ -276,20 +302,34 @@ def _of_causes(
     return [
         Anomaly(Signal(spec.name, SignalKind.LOGS), 1_000, 0, REPEATED, TOLD_PERMILLE)
         for spec in manifest.service
-        if now_ms - calm.get(spec.name, 0) >= SAID_MS
-        and (insists(window, spec.name, now_ms) or outcry(window, spec.name, now_ms))
+        if (
+            now_ms - calm.get(spec.name, 0) >= SAID_MS
+            and (insists(window, spec.name, now_ms) or outcry(window, spec.name, now_ms))
+        )
+        or (
+            now_ms >= calm.get(spec.name, 0)
+            and misses_stopped(window, spec.name, now_ms, recently=True)
+        )
     ]
 
 
-def _of_complaints(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anomaly]:
+def _of_complaints(
+    window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int]
+) -> list[Anomaly]:
     """Services that no pod serves, and new releases that do not start while the one before serves."""
     found = []
     for spec in manifest.service:
         said = standing_complaint(window, spec.name, now_ms)
-        if said is not None:
+        if said is not None and not _may_follow_work(said, calm.get(spec.name, 0), now_ms):
             kind = SignalKind.RELEASE if said.is_new_release else SignalKind.LIVENESS
             found.append(Anomaly(Signal(spec.name, kind), 0, 1_000, 1, TOLD_PERMILLE))
     return found
+
+
+def _may_follow_work(said: Complaint, calm_ms: int, now_ms: int) -> bool:
+    """Check whether a container may still be marked as failing because of somebody's recent work."""
+    is_docker_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
+    return is_docker_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
 
 def _ill_since(window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms: int) -> int:

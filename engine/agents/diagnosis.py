@@ -19,10 +19,12 @@ from engine.agents.facts import changed_ms, facts_of
 from engine.agents.ill_links import ill_callers
 from engine.agents.judgement import Judgement
 from engine.agents.lasting_trouble import began_ms
+from engine.agents.left_in_peace import is_stopped
 from engine.agents.own_questions import suffers_since_ms
 from engine.agents.repair_fit import fits
 from engine.agents.resource_kinds import resource_kind
 from engine.agents.too_slow import is_slow_for_good
+from engine.cluster.complaints import ComplaintKind
 from engine.cluster.fleet_manifest import Manifest
 from engine.diagnosis.calls import (
     Earned,
@@ -99,6 +101,8 @@ class _Case(msgspec.Struct, frozen=True):
     users_fail: bool = False
     """Whether the page that users ask fails, of which no service's calls tell."""
     jobs: frozenset[str] = frozenset()
+    kept_down: frozenset[str] = frozenset()
+    """Services that somebody has stopped, or that a deployment has not started: they have not crashed."""
 
     def kinds(self, service: str, reasons: Sequence[Reason] = ()) -> dict[FaultKind, float]:
         """How probable each kind of fault is, given that this service is the cause.
@@ -107,6 +111,8 @@ class _Case(msgspec.Struct, frozen=True):
         """
         if service in self.jobs:
             return {FaultKind.FAILED: 1.0}
+        if service in self.kept_down:
+            return {FaultKind.UNREACHABLE: 1.0}
         hidden = self.graph.hidden.get(service, frozenset())
         callers = [trouble for name, trouble in self.troubles.items() if name in hidden]
         trouble = _as_reasoned(self.troubles[service], reasons)
@@ -244,7 +250,13 @@ def _case(
     graph = _with_untold_calls(_heard_out(graph, facts, seen), manifest, facts, window, now_ms)
     users_fail = suffers_since_ms(window, now_ms) is not None
     jobs = frozenset(str(it.name) for it in manifest.service if it.job)
-    return _Case(seen, facts, earned(seen, graph), graph, users_fail, jobs)
+    kept_down = frozenset(
+        name
+        for name, fact in facts.items()
+        if is_stopped(window, ServiceName(name))
+        or any(it.kind is ComplaintKind.HELD_BACK for it in fact.complaints)
+    )
+    return _Case(seen, facts, earned(seen, graph), graph, users_fail, jobs, kept_down)
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
@@ -346,6 +358,13 @@ def _evidence(
     if complaint is not None:
         found.sort(key=lambda evidence: evidence.signal.kind is not SignalKind.EVENTS)
     service = ServiceName(suspect.service)
+    replicas = [it.in_words for it in case.facts[service].complaints if it.is_of_one_replica]
+    if replicas:
+        # People need the name of the replica before anything else.
+        events = [it for it in found if it.signal.kind is SignalKind.EVENTS]
+        weight = max((it.weight_permille for it in events), default=PLAIN_WORDS)
+        named = [Evidence(Signal(service, SignalKind.EVENTS), weight, it) for it in replicas]
+        found = [*named, *(it for it in found if it not in events)]
     said = line_of_cause(window, service, now_ms) or outcry(window, service, now_ms)
     if said is not None:
         signal = Signal(service, SignalKind.LOGS)

@@ -3,6 +3,7 @@
 from math import sqrt
 
 from engine.agents.beyond_repair import CHANGE_REACH_MS, line_of_cause
+from engine.agents.complaints import has_failing_replica
 from engine.agents.ill_links import ill_callers
 from engine.agents.ways import ILL_SHARE, LATELY_MS, REMEMBERED_MS, runs_to_spare
 from engine.cluster.dials import Dial
@@ -39,7 +40,7 @@ def inside_of(
         # Who is asked again because no answer arrives does not have too much to do.
         asked_times=0.0 if is_cut_off else _asked_times(window, service, now_ms),
         is_cut_off=is_cut_off,
-        has_ill_run=bool(runs_to_spare(status)),
+        has_ill_run=bool(runs_to_spare(status)) or has_failing_replica(window, service, now_ms),
         named=said.cause if (said := line_of_cause(window, service, now_ms)) is not None else "",
     )
 

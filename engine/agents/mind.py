@@ -18,7 +18,7 @@ from engine.agents import diagnosis, repair_planning, standing_orders
 from engine.agents.assessment import is_timely, judge, rests_on_relayed, span_ms
 from engine.agents.conclusive import CONCLUSIVE_PERMILLE, is_conclusive, may_be_in_vain
 from engine.agents.for_people import is_for_people
-from engine.agents.left_in_peace import is_one_of_many, is_worth_waiting, why_it_waits
+from engine.agents.left_in_peace import is_one_of_many, is_overdue, is_worth_waiting, why_it_waits
 from engine.agents.likeness import with_memory
 from engine.agents.opening import (
     DEPUTY_OPENS_AFTER_MS,
@@ -26,7 +26,7 @@ from engine.agents.opening import (
     SETTLE_MS,
     Lookout,
 )
-from engine.agents.own_questions import has_yet_to_look, said_ill, suspects_of
+from engine.agents.own_questions import has_yet_to_look, said_ill, suffers_since_ms, suspects_of
 from engine.agents.past_attempts import had_gone, replaced, spent, turned_away_ms
 from engine.agents.patience import PAST_THE_END_MS, TO_ANSWER_MS, deadlines, suited
 from engine.agents.resource_kinds import known_evidence, known_hypotheses
@@ -81,7 +81,8 @@ __all__ = [
 PEER_PROPOSES_AFTER_MS = 500
 """How long each agent of a role leaves the plan to the one before: one is judged sooner than three."""
 
-
+OVERDUE_ESCALATES_MS = 5_000
+"""How long an incident still waits for an overdue start while users fail."""
 SAY_AGAIN_MS = 30_000
 _STANDING = "standing"
 MOST_SEEN = 64
@@ -209,6 +210,10 @@ class Mind:
         if not why_it_waits(self._window, suspect, now.unix_ms):
             return False
         since_ms = self._stopwatch.awaited(incident, now).unix_ms
+        users_fail = suffers_since_ms(self._window, now.unix_ms) is not None
+        is_late = is_overdue(self._window, suspect, now.unix_ms)
+        if users_fail and is_late and now.unix_ms - since_ms >= OVERDUE_ESCALATES_MS:
+            return False  # The grace period must not delay the page.
         return is_worth_waiting(self._window, suspect, since_ms, now.unix_ms)
 
     # --- whose turn it is -----------------------------------------------------------------------

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from engine.agents import detection, prediction
 from engine.agents.belonging import Belongings
+from engine.agents.left_in_peace import awaits_status
 from engine.agents.scope import Scope, causes_of, joined_subjects
 from engine.agents.stopwatch import Now
 from engine.council import Council, Incident
@@ -22,6 +23,7 @@ from engine.vocabulary import (
     Operation,
     Role,
     ServiceName,
+    SignalKind,
     Warned,
 )
 
@@ -35,6 +37,8 @@ SETTLE_MS = 4_000
 FURTHER_OPENS_AFTER_MS = 2_000
 """So much longer something else must be wrong while an incident is open: it may still turn out to be
 a symptom of that one."""
+AWAITS_STATUS_MS = 15_000
+"""So much longer something must be wrong while its orchestrator does not answer; a call to Docker times out at 10 s."""
 RESPEAK_MS = 5_000
 """A claim to open that the fold has not taken by then is made anew, with the number then due."""
 
@@ -85,6 +89,10 @@ class Lookout:
             return  # Nobody would hear it before another one ends.
         patience = 0 if self._role is Role.DETECTION else DEPUTY_OPENS_AFTER_MS
         patience += FURTHER_OPENS_AFTER_MS if waiting else 0
+        affected = {it.signal.service for it in anomalies}
+        is_alert = any(it.signal.kind is SignalKind.ALERT for it in anomalies)
+        if not is_alert and awaits_status(self._window, affected, now.unix_ms):
+            patience += AWAITS_STATUS_MS
         settled = now.monotonic_ms - self._closed_at >= SETTLE_MS
         quiet = now.monotonic_ms - self._opened_at >= RESPEAK_MS
         # What joins an incident uses no number up: the next may follow once this one counts.

@@ -8,6 +8,7 @@ be called in time.
 
 import msgspec
 
+from engine.agents.complaints import has_failing_replica
 from engine.agents.dial_facts import settings_changed_ms
 from engine.agents.judgement import Judgement, claimed_signal
 from engine.agents.own_questions import gets_no_answer
@@ -116,8 +117,9 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
     ):
         signal = Signal(plan.hypothesis.service, SignalKind.TRAFFIC)
         return Judgement(Verdict.REJECT, 50, (Evidence(signal, -3_000),))
-    if window.is_halted(plan.hypothesis.service, now_ms):
-        # Only another signal has it go on.
+    suspect = plan.hypothesis.service
+    if window.is_halted(suspect, now_ms) or has_failing_replica(window, suspect, now_ms):
+        # Only another signal resumes a halted process, and Docker replaces no replica.
         alive = Signal(plan.hypothesis.service, SignalKind.LIVENESS)
         return Judgement(Verdict.ACCEPT, 950, (Evidence(alive, 3_000),))
     if _comes_at_another_time(plan, window, now_ms):

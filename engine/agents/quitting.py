@@ -10,12 +10,19 @@ from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import Link, SlidingWindow
 from engine.vocabulary import ServiceName
 
-__all__ = ["has_quit", "has_quit_unmissed", "is_missed"]
+__all__ = ["has_quit", "has_quit_unmissed", "is_missed", "logs_errors_without", "misses_stopped"]
 
 SPAN_MS = 6_000
 LEAST_FAILURES = 3
 LEAST_SHARE = 0.1
 """Some requests always fail somewhere."""
+LOGGED_MS = 60_000
+"""The period in which a caller must log ``LEAST_FAILURES`` errors."""
+SHUTDOWN_MS = 15_000
+"""Callers may fail this long before the recorded exit of a service, while it shuts down."""
+LAST_ERRORS_MS = 3_000
+"""Errors this soon after a stop are from connections that were open: a caller may well work without the service."""
+RECENT_STOP_MS = 600_000
 
 
 def has_quit(window: SlidingWindow, service: str) -> bool:
@@ -33,10 +40,47 @@ def is_missed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Whether ``service``, or somebody who may need it, does not serve, as far as this agent sees."""
     everybody = () if window.manifest.call else (it.name for it in window.manifest.service)
     needing = {service, *window.manifest.callers_of(service), *everybody}
+    if any(logs_errors_without(window, it, service, now_ms) for it in needing):
+        return True
     return any(window.bad_answers(it, 0, now_ms) for it in needing) or any(
         _fails(window, link, series, now_ms)
         for link, series in window.links.items()
         if link[1] in needing
+    )
+
+
+def logs_errors_without(
+    window: SlidingWindow, caller: ServiceName, service: ServiceName, now_ms: int
+) -> bool:
+    """Check whether ``caller`` keeps logging errors that it did not log before somebody stopped ``service``."""
+    view = window.life(service)
+    if caller == service or view is None or view.life.state is not State.STOPPED:
+        return False
+    stopped_ms = view.life.since_ms
+    if view.met_ms - stopped_ms > SHUTDOWN_MS:
+        return False  # This agent did not see the log before the stop.
+    lately = window.logs(caller, max(stopped_ms + LAST_ERRORS_MS, now_ms - LOGGED_MS), now_ms)
+    errors = [it for it in lately if it.level in ("error", "critical")]
+    if not errors:
+        return False
+    usual = {it.template for it in window.logs(caller, 0, stopped_ms - SHUTDOWN_MS)}
+    return sum(it.count for it in errors if it.template not in usual) >= LEAST_FAILURES
+
+
+def misses_stopped(
+    window: SlidingWindow, caller: ServiceName, now_ms: int, *, recently: bool = False
+) -> bool:
+    """Check whether ``caller`` logs errors for want of a dependency that has been stopped for too long.
+
+    With ``recently``, only a stop counts from before which the window may still have log lines.
+    """
+    return any(
+        (view := window.life(it.callee)) is not None
+        and view.is_overdue(now_ms)
+        and not (recently and now_ms - view.life.since_ms > RECENT_STOP_MS)
+        and logs_errors_without(window, caller, it.callee, now_ms)
+        for it in window.manifest.call
+        if it.caller == caller
     )
 
 

@@ -14,7 +14,7 @@ incident is not tried again, and nothing is mended for being late while the whol
 from collections.abc import Sequence
 
 from engine.agents import detection
-from engine.agents.complaints import told_to_people
+from engine.agents.complaints import has_failing_replica, told_to_people
 from engine.agents.dial_facts import inside_of
 from engine.agents.facts import changed_ms
 from engine.agents.judgement import Judgement, refusal
@@ -369,7 +369,10 @@ def _contradicts_life(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int
     if hypothesis.kind is FaultKind.HANG and window.is_halted(hypothesis.service, now_ms):
         return gone  # The kernel takes connections for it all the same.
     status = window.status(hypothesis.service)
-    if hypothesis.kind is FaultKind.HANG and status is not None and runs_to_spare(status):
+    is_partial = has_failing_replica(window, hypothesis.service, now_ms) or (
+        status is not None and bool(runs_to_spare(status))
+    )
+    if hypothesis.kind is FaultKind.HANG and is_partial:
         return gone  # The one that answers us is not the one that is meant.
     match hypothesis.kind:
         case FaultKind.CRASH:

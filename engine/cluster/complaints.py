@@ -9,6 +9,8 @@ from enum import StrEnum
 
 import msgspec
 
+from engine.life import MAX_DEPLOYMENT_MS
+
 MAX_COMPLAINTS = 4
 """About one service, the strongest first."""
 
@@ -96,6 +98,16 @@ class ComplaintKind(StrEnum):
     """Its pods or containers are not made, and nobody says why."""
     NOT_CARRIED_OUT = "not-carried-out"
     """Nobody in the cluster makes what is ordered: its controllers do not work."""
+    HELD_BACK = "held-back"
+    """A container is created and not started: Compose waits for its dependencies, or has given up."""
+    UNHEALTHY = "unhealthy"
+    """Docker's verdict on a container's health check."""
+    NEVER_HEALTHY = "never-healthy"
+    """The same for a container that was never seen to pass the check: a restart would change nothing."""
+    HALTED = "halted"
+    """A signal has stopped the processes of one replica."""
+    REPLICA_DOWN = "replica-down"
+    """One replica has crashed while others run."""
 
 
 class Meaning(msgspec.Struct, frozen=True):
@@ -116,8 +128,11 @@ class Meaning(msgspec.Struct, frozen=True):
     """Whether pods do not work for it; else it is worth a word where something else is wrong."""
     command: str = "kubectl describe {thing}"
     """What people type next; with the object as ``deployment/orders``, its ``kind`` and its ``name``."""
+    incident_after_ms: int | None = None
+    """Set where the orchestrator does nothing about it: the age at which it is an incident, even for one replica."""
 
 
+_SHOW_HEALTH = "docker inspect --format '{{{{json .State.Health}}}}' {name}"
 MEANINGS: Mapping[ComplaintKind, Meaning] = {
     ComplaintKind.MISSING: Meaning(
         "does not exist, or lacks a key",
@@ -332,6 +347,44 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
         release_may_bring=False,
         command="kubectl describe lease kube-controller-manager --namespace=kube-system",
     ),
+    ComplaintKind.HELD_BACK: Meaning(
+        "was created by a deployment that has not started it",
+        "check the containers that it depends on, such as a migration",
+        release_may_bring=False,
+        command="docker ps --all",
+        incident_after_ms=MAX_DEPLOYMENT_MS,
+    ),
+    ComplaintKind.UNHEALTHY: Meaning(
+        "fails its Docker health check",
+        "read the output of the health check",
+        restart_may_mend=True,
+        is_symptom=True,
+        command=_SHOW_HEALTH,
+        incident_after_ms=0,
+    ),
+    ComplaintKind.NEVER_HEALTHY: Meaning(
+        "is unhealthy, and was never seen to pass its health check",
+        "read the output of the health check, and compare the container's settings with the previous ones",
+        is_symptom=True,
+        command=_SHOW_HEALTH,
+        incident_after_ms=0,
+    ),
+    ComplaintKind.HALTED: Meaning(
+        "is stopped by a signal",
+        "resume the container, or restart it",
+        restart_may_mend=True,
+        release_may_bring=False,
+        command="docker restart {name}",
+        incident_after_ms=10_000,
+    ),
+    ComplaintKind.REPLICA_DOWN: Meaning(
+        "has exited while other replicas run",
+        "read the log of the container, then start it",
+        release_may_bring=False,
+        is_symptom=True,
+        command="docker logs --tail 50 {name}",
+        incident_after_ms=10_000,
+    ),
 }
 
 
@@ -358,6 +411,11 @@ class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return MEANINGS[self.kind]
 
     @property
+    def is_of_one_replica(self) -> bool:
+        """Whether one replica fails while others work, and the orchestrator will not replace it."""
+        return self.serves and self.meaning.incident_after_ms is not None
+
+    @property
     def in_words(self) -> str:
         """``Secret orders-key does not exist, or lacks a key``."""
         return f"{self.thing} {self.meaning.says}{f' ({self.detail})' if self.detail else ''}"
@@ -376,7 +434,8 @@ def remedy_in(words: str, tool: str = "kubectl", undo: str = "") -> str:
     meaning = meaning_of(words)
     if meaning is None:
         return ""
-    kind, _, name = words.partition(f" {meaning.says}")[0].lower().partition(" ")
+    kind, _, name = words.partition(f" {meaning.says}")[0].partition(" ")
+    kind = kind.lower()  # Not the name: that of a container may have capitals.
     thing = f"{kind}/{name}" if name else kind
     command = meaning.command.format(kind=kind, name=name, thing=thing)
     if "job" in kind and not command.startswith(("kubectl get", "kubectl describe")):

@@ -35,6 +35,8 @@ class Bound(Turnable, frozen=True):
     """Whether its orchestrator keeps what it prints; else its owner names a file."""
     may_be_far: ClassVar[bool] = False
     """Whether the processes that it tells of may be another machine's."""
+    uses_host_packages: ClassVar[bool] = True
+    """Whether a package upgrade on this host may stop or restart the service."""
 
     @property
     def folder(self) -> str:

@@ -184,6 +184,8 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     """What it is called in its own telemetry, where that is another name."""
     missing: tuple[str, ...] = ()
     """What cannot be seen, with the reason."""
+    has_health_check: bool = False
+    """Whether its orchestrator runs a health check, and reports the result in the status."""
     job: bool = False
     """Whether it is there to do its work and end."""
     addresses: tuple[Address, ...] = ()

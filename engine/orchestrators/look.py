@@ -5,7 +5,7 @@ import msgspec
 from engine.cluster.complaints import Complaint
 from engine.cluster.dials import Dial
 from engine.cluster.fleet_manifest import ReleaseChange
-from engine.life import Phase, Who
+from engine.life import Hold, Phase, Who
 
 __all__ = ["Look", "Unreadable"]
 
@@ -60,3 +60,5 @@ class Look(msgspec.Struct, frozen=True):
     """Which of its runs has most to say, where each has a log of its own; empty where any will do."""
     coming: ReleaseChange | None = None
     """Another release that has runs beside the live one, and since when; it does not serve yet."""
+    hold: Hold = Hold.NONE
+    """Work of the orchestrator that forbids actions on the service now."""

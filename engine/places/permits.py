@@ -69,7 +69,7 @@ def _is_missed(status: ServiceStatus) -> bool:
     life = status.life
     if life is None:
         return not status.alive and status.exit != CLEAN
-    return life.state is State.DEAD and not life.again
+    return life.state is State.DEAD and not life.again and not life.hold
 
 
 def _is_left(permit: Permit, now_ms: int, done: Sequence[ActedAlone]) -> bool:

@@ -10,7 +10,7 @@ from engine.agents.quitting import has_quit, has_quit_unmissed
 from engine.agents.scope import causes_of
 from engine.cluster.fleet_manifest import ServiceSpec, ServiceStatus
 from engine.council import Council, IncidentStatus
-from engine.life import NOT_YET, State, Who
+from engine.life import NOT_YET, ON_DEMAND, STARTS, Hold, State, Who
 from engine.projection.check_facts import with_failed_check
 from engine.projection.later_text import clock_in_words
 from engine.stream.state import Health, LinkRow, ServiceRow
@@ -56,7 +56,7 @@ def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
 
 def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
     """Every service of the manifest."""
-    calm = calm_from_ms(window, window.manifest, now_ms)
+    calm = calm_from_ms(window, window.manifest, now_ms, of_requests=True)
     # Its users' page is asked so seldom that no count of the last seconds tells of it.
     unserved = {
         it.signal.service: it.likelihood_permille for it in broken_promises(window, now_ms, 0, calm)
@@ -108,7 +108,7 @@ def _service_row(
         health = max(health, by_share, key=_WORSE.index)
     if work:
         note = _start_in_words(spec.name, window, now_ms) or note
-    if not work and unserved and health is not Health.BROKEN:
+    if unserved and health is not Health.BROKEN:
         health = Health.BROKEN if unserved >= ALARM_PERMILLE else Health.WARN
         note = "does not serve its users"
     if not work and health in (Health.WARN, Health.BROKEN):
@@ -171,8 +171,14 @@ def _health(
     if problem:
         return problem
     if status is not None and _has_ended_well(status):
-        return Health.OK, "has not run yet" if status.exit == NOT_YET else "has done its work"
-    return Health.OK, _started_again(status, now_ms)
+        return Health.OK, _IDLE.get(status.exit, "has done its work")
+    failing = (
+        it for it in complaints_of(window, ServiceName(name), now_ms) if it.is_of_one_replica
+    )
+    replica = next(failing, None)
+    return (
+        (Health.WARN, replica.in_words) if replica else (Health.OK, _started_again(status, now_ms))
+    )
 
 
 def _is_excused(name: str, window: SlidingWindow, now_ms: int) -> bool:
@@ -200,7 +206,9 @@ def _at_work(name: str, window: SlidingWindow, now_ms: int) -> str:
     if view is None or not window.knows_status(name, now_ms):
         return ""
     if view.life.state is State.STOPPED:
-        return "stopped by somebody"
+        return f"stopped: {view.life.hold}" if view.life.hold else "stopped by somebody"
+    if view.life.hold is Hold.DEPLOYMENT and view.life.state in STARTS and not view.life.up_ms:
+        return _AT_WORK[Who.DEPLOYMENT]
     return _AT_WORK.get(view.life.by, "") if view.is_coming(now_ms) else ""
 
 
@@ -211,7 +219,8 @@ def _start_in_words(name: str, window: SlidingWindow, now_ms: int) -> str:
         return ""
     ago_s = max(0, now_ms - view.life.since_ms) // 1_000 // AGO_STEP_S * AGO_STEP_S
     ago = f"{ago_s} s ago" if ago_s else "just now"
-    judged = f"judged from {clock_in_words(view.judged_from_ms)} UTC on"
+    from_ms = view.judged_from_ms if view.is_overdue(now_ms) else view.outage_from_ms
+    judged = f"judged from {clock_in_words(from_ms)} UTC on"
     return f"started {ago}{_BY.get(view.life.by, '')}; {judged}"
 
 
@@ -224,6 +233,7 @@ def _excuse(name: str, window: SlidingWindow, now_ms: int) -> str:
     return ""
 
 
+_IDLE = {NOT_YET: "has not run yet", ON_DEMAND: ON_DEMAND}
 _AT_WORK = {
     Who.SWARM: "restarted by the swarm, is starting",
     Who.PERSON: "restarted by somebody, is starting",

@@ -13,7 +13,7 @@ from engine.aws.bindings import Run
 from engine.clock import Clock
 from engine.cluster.dials import Dial
 from engine.cluster.fleet_manifest import ServiceStatus, ToldStatus
-from engine.life import Course, Phase
+from engine.life import Course, Hold, Life, Phase
 from engine.life import follow as follow_life
 from engine.orchestrators.effects import PastRun
 from engine.orchestrators.look import Look, Unreadable
@@ -22,6 +22,7 @@ from engine.resources.action_marks import Memory, Remembered
 from engine.resources.bindings import LocalBinding
 from engine.resources.crash_loops import Tries, counted, judge
 from engine.resources.dial_reader import DialReader
+from engine.resources.package_upgrades import PackageUpgrades
 from engine.resources.releases import Releases
 from engine.resources.runs import KnownRun, follow, generation_of
 from engine.resources.sources import Together, look_at, sources_of
@@ -33,6 +34,8 @@ MAX_RUNS = 16
 """Of each service, whose leftovers are looked for."""
 UNSTEADY = 5
 """Looks on end that each met another run: then what is printed names no run."""
+LATE_MS = 2_000
+"""While an orchestrator takes longer to answer, the last known states are marked as unconfirmed."""
 
 log = structlog.get_logger()
 
@@ -46,8 +49,15 @@ class Reader:
         memory: Memory,
         clock: Clock,
         look: Callable[[LocalBinding], Awaitable[Look]] = look_at,
+        upgrades: PackageUpgrades | None = None,
     ) -> None:
-        """Go on with what ``memory`` has of runs and releases; ``look`` is for what is asked alone."""
+        """Go on with what ``memory`` has of runs and releases; ``look`` is for what is asked alone.
+
+        Without ``upgrades`` the host's package manager is not watched.
+        """
+        self._upgrades = upgrades
+        self._asked_ms: dict[str, int] = {}
+        """By service: when the pending request to its orchestrator began, on the monotonic clock."""
         self._bindings = bindings
         self._memory = memory
         self._clock = clock
@@ -63,6 +73,7 @@ class Reader:
         self._seen: dict[str, Look] = {}
         self._courses: dict[str, Course] = {}
         self._speaks: dict[str, str] = {}
+        self._holds: dict[str, Hold] = {}
         self._ours: set[str] = set()
         self._runs = {name: list[PastRun]() for name in bindings}
         self._together = sources_of(bindings)
@@ -88,7 +99,9 @@ class Reader:
         while True:
             async with self._one_at_a_time[services[0]]:
                 began_ns = self._clock.monotonic_ns()
+                self._asked_ms |= dict.fromkeys(services, began_ns // 1_000_000)
                 for service, seen in (await source.look(*services)).items():
+                    self._asked_ms.pop(service, None)
                     self._take(service, seen)
                 took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
             await source.watch.next_look(took_s)
@@ -106,8 +119,30 @@ class Reader:
     def status(self) -> ToldStatus:
         """What the newest looks told; a service whose state could not be told is only named."""
         known = (self._newest[it] for it in self._bindings if it in self._newest)
-        services = tuple(replace(it, dials=self._dials(it)) for it in known)
+        services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
         return ToldStatus(services, {name: why for name, why in self._why.items() if why})
+
+    def _life(self, status: ServiceStatus) -> Life | None:
+        """Return the life of a service with what has changed since its orchestrator last answered."""
+        if status.life is None:
+            return None
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        is_late = now_ms - self._asked_ms.get(status.name, now_ms) > LATE_MS
+        return replace(status.life, hold=self._hold(status.name), is_unconfirmed=is_late)
+
+    def _hold(self, service: str, *, fresh: bool = False) -> Hold:
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        if (
+            self._upgrades is not None
+            and self._bindings[service].uses_host_packages
+            and self._upgrades.in_progress(now_ms, fresh=fresh)
+        ):
+            return Hold.UPGRADE
+        return self._holds.get(service, Hold.NONE)
+
+    def current_hold(self, service: str) -> Hold:
+        """Return the work that forbids actions on ``service``, as of its latest look and the lock right now."""
+        return self._hold(service, fresh=True)
 
     def _dials(self, status: ServiceStatus) -> tuple[Dial, ...]:
         """What its owner lets be turned, and what else its orchestrator can."""
@@ -162,6 +197,7 @@ class Reader:
             return None
         self._say(service, "")
         self._speaks[service] = seen.speaks
+        self._holds[service] = seen.hold
         if seen.alive and seen.pid:
             runs = self._runs[service]
             if runs and runs[-1].pid == seen.pid:
@@ -180,7 +216,11 @@ class Reader:
         )
         for it in events:
             log.info("life", service=service, what=it.what, by=it.by, at_ms=it.at_ms)
-        status = self._newest[service] = self._follow(service, self._bindings[service], seen)
+        # An upgrade that has just stopped the service must be known together with the stop.
+        hold = self._hold(service, fresh=bool(events))
+        status = self._follow(service, self._bindings[service], seen)
+        life = replace(self._courses[service].life, hold=hold)
+        status = self._newest[service] = replace(status, life=life)
         return status
 
     def _is_in_the_way(self, service: str) -> bool:
@@ -214,7 +254,6 @@ class Reader:
             process=max(0, process),
             complaints=seen.complaints,
             dials=seen.dials,
-            life=self._courses[service].life,
             coming=seen.coming,
         )
 

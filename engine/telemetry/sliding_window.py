@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeVar, assert_never
 import msgspec
 
 from engine.cluster.fleet_manifest import Manifest, ServiceStatus
-from engine.life import NOT_YET, Life, State, View, Who, answered, heard
+from engine.life import NOT_YET, ON_DEMAND, STARTS, Hold, Life, State, View, Who, answered, heard
 from engine.senses.outlook import Outlook
 from engine.telemetry.firing_alerts import LATE_MS, FiringAlerts
 from engine.telemetry.history import History
@@ -68,6 +68,7 @@ MAX_COUNTED = 16
 MAX_NEWCOMERS = 64
 MAX_SAMPLES = 3_000_000
 """Of all metrics together: some 100 MB in each process, while a fleet tells 20,000 of them."""
+_DOWN = frozenset({State.DEAD, State.QUIT})
 Link = tuple[str, ServiceName]
 Seen = TypeVar("Seen", HealthSeen, LogSeen)
 
@@ -326,8 +327,10 @@ class SlidingWindow:
             return status.alive
         is_asked = self.is_asked(status.name)
         is_server = is_asked or self.manifest.is_server(status.name)
-        if life.state is State.ENDED and is_server and status.exit != NOT_YET:
+        if life.state is State.ENDED and is_server and status.exit not in (NOT_YET, ON_DEMAND):
             life = msgspec.structs.replace(life, state=State.QUIT)
+        if self._is_stopped_by_upgrade(status, life):
+            life = msgspec.structs.replace(life, state=State.STOPPED, by=Who.DEPLOYMENT)
         # Whether what we did has helped is judged by itself: nobody else answers for it.
         is_heard = is_asked or (life.by is not Who.SWARM and self._is_asked_through(status.name))
         known = self._lives.get(status.name)
@@ -338,7 +341,17 @@ class SlidingWindow:
             asked_ms = newest.at_ms - newest.took_ms
             view = answered(view, asked_ms, newest.at_ms, is_timed=False)
         self._lives[status.name] = view
-        return status.alive or view.is_excused(at_ms)
+        # A container that waits for its start has not crashed, however long it waits.
+        is_waiting = life.hold is Hold.DEPLOYMENT and life.state in STARTS and not life.again
+        return status.alive or is_waiting or view.is_excused(at_ms)
+
+    def _is_stopped_by_upgrade(self, status: ServiceStatus, life: Life) -> bool:
+        """Check whether a service went down during a package upgrade, whose scripts may bypass the orchestrator."""
+        if life.hold is not Hold.UPGRADE or life.state not in _DOWN or life.again:
+            return False
+        known, spec = self._lives.get(status.name), self.manifest.spec(status.name)
+        was_down = known is not None and known.life.state in _DOWN
+        return not was_down and not (spec is not None and spec.job)
 
     def _untold_life(self, status: ServiceStatus) -> Life | None:
         """What is known of the life of a service that nobody follows: when its run began."""

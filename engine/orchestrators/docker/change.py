@@ -1,11 +1,14 @@
 """Containers of Docker and services of Compose, by ``docker``: restart, an earlier image, and their number."""
 
+import time
 from collections.abc import Sequence
 
+from engine.life import Hold
 from engine.orchestrators import tools
 from engine.orchestrators.docker.binding import Compose, Docker
 from engine.orchestrators.docker.read import containers_of, inspected
 from engine.orchestrators.docker.releases import release, replicas, scale
+from engine.orchestrators.docker.replicas import current
 from engine.orchestrators.docker.state import Container, sharing_network
 from engine.orchestrators.effects import Effect
 from engine.orchestrators.tools import Refused
@@ -40,7 +43,11 @@ async def restart(binding: Docker | Compose, effect: Effect) -> str:
         Refused: nothing was changed.
         Unreadable: Docker does not answer.
     """
-    meant = await containers_of(binding)
+    containers = await containers_of(binding)
+    # "docker restart" ignores depends_on: it would start a container in the middle of a migration.
+    if any(it.is_held_back for it in current(containers, time.time_ns() // 1_000_000)):
+        raise Refused(Hold.DEPLOYMENT)
+    meant = [it for it in containers if not it.is_held_back]
     running = await inspected((await tools.ask(("docker", "ps", "--quiet", "--no-trunc"))).split())
     for container in meant:
         others = sharing_network(container, running)

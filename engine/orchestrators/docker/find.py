@@ -1,7 +1,10 @@
 """Asks Docker what it runs, by the user's own tool (a shell)."""
 
 import os
-from collections.abc import Awaitable, Callable
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -11,6 +14,7 @@ import msgspec
 from engine.orchestrators.asking import Silent, ask
 from engine.orchestrators.docker import listed
 from engine.orchestrators.docker.read import start_line
+from engine.orchestrators.docker.state import unix_ms
 from engine.orchestrators.found import Looked, counted
 from engine.orchestrators.kubernetes.listed import is_near
 from engine.orchestrators.tool_answers import Tool, answer_of, json_of
@@ -22,6 +26,13 @@ __all__ = ["docker_address", "docker_host", "look_at_docker", "questions"]
 USUAL = "unix:///var/run/docker.sock"
 MOST = 512
 """Containers that are looked at, as a fleet has so many services at most."""
+MAX_SOCKETS = 10_000
+"""Rows of one socket table; the kernel lists listening TCP sockets first."""
+OPENS_PORT_MS = 60_000
+"""A younger container may be a database that has yet to open its port."""
+_TCP_LISTEN, _UNIX_LISTEN = "0A", "00010000"
+_DOCKER_DNS = "0B00007F:"
+"""127.0.0.11, where Docker itself listens in each container."""
 DOCKER = Tool(
     "docker",
     "docker",
@@ -79,7 +90,7 @@ async def look_at_docker(*, is_far: bool = False) -> Looked:
     for container in found:
         if is_far or not _is_here(container):
             container.get("State", {})["Pid"] = 0
-    services = listed.services(found)
+    services = listed.services(found, _listening(found))
     if is_far:
         services = tuple(msgspec.structs.replace(it, ports=(), pages=()) for it in services)
     more = f"; {len(ids) - MOST} containers were left out" if len(ids) > MOST else ""
@@ -87,6 +98,39 @@ async def look_at_docker(*, is_far: bool = False) -> Looked:
         f"{counted(len(services), 'service')} in {counted(min(len(ids), MOST), 'container')}{more}"
     )
     return Looked("docker", True, said, services=services)
+
+
+def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
+    """Return, by ID, whether a container accepts connections; only for those where this host can see it."""
+    found = {}
+    for container in containers:
+        state = container.get("State", {})
+        if not state.get("Pid"):
+            continue
+        is_new = time.time() * 1_000 - unix_ms(str(state.get("StartedAt"))) < OPENS_PORT_MS
+        mode = str((container.get("HostConfig") or {}).get("NetworkMode"))
+        listens = None if mode.startswith(("host", "container:")) else _listens(state["Pid"])
+        if listens or (listens is not None and not is_new):
+            found[str(container.get("Id"))] = listens
+    return found
+
+
+def _listens(pid: int) -> bool | None:
+    """Check for a listening socket in the network namespace of ``pid``; None if that cannot be read."""
+    try:
+        tcp, unix = _sockets(pid, "tcp"), _sockets(pid, "unix")
+    except OSError:
+        return None
+    with suppress(OSError):  # The kernel may lack IPv6.
+        tcp += _sockets(pid, "tcp6")
+    by_tcp = any(it[3] == _TCP_LISTEN and not it[1].startswith(_DOCKER_DNS) for it in tcp)
+    return by_tcp or any(it[3] == _UNIX_LISTEN for it in unix)
+
+
+def _sockets(pid: int, table: str) -> list[list[str]]:
+    with Path(f"/proc/{pid}/net/{table}").open(errors="replace") as file:
+        rows = (line.split() for line in islice(file, MAX_SOCKETS))
+        return [it for it in rows if len(it) > 3]
 
 
 def _is_here(container: dict[str, Any]) -> bool:

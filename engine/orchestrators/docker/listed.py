@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from engine.exit_codes import OUT_OF_MEMORY
-from engine.orchestrators.found import Found, Told
+from engine.orchestrators.found import Found, Told, kind_of
 from engine.orchestrators.health_pages import is_page
 from engine.orchestrators.own_names import names_in
 
@@ -23,8 +23,22 @@ _URL = re.compile(r"https?://(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\]):?(\d*
 """Of a health check."""
 
 
-def services(inspected: Iterable[Mapping[str, Any]]) -> tuple[Found, ...]:
-    """One for each container that shall run, and one for all containers of a Compose service."""
+_TOOL_IMAGE = re.compile(
+    r"backup|dump|exporter|admin|commander|express|insight|\b(?:ui|cli|client)\b"
+)
+"""In the name of an image: a tool for a database, and not the database."""
+_CLIENT_COMMAND = re.compile(
+    r"\b(?:\w*dump(?:all)?|pg_basebackup|psql|(?:redis|valkey)-cli|mongosh|crond?|sleep infinity)\b"
+)
+
+
+def services(
+    inspected: Iterable[Mapping[str, Any]], listens: Mapping[str, bool] | None = None
+) -> tuple[Found, ...]:
+    """One for each container that shall run, and one for all containers of a Compose service.
+
+    ``listens`` has, by container ID, whether it accepts connections, where that could be seen.
+    """
     found: dict[tuple[str, str], Found] = {}
     for container in inspected:
         labels = _of(container, "Config", "Labels") or {}
@@ -37,7 +51,7 @@ def services(inspected: Iterable[Mapping[str, Any]]) -> tuple[Found, ...]:
             or _is_done(container)
         ):
             continue
-        service = _service(container, labels)
+        service = _service(container, labels, (listens or {}).get(str(container.get("Id"))))
         key = (service.place, service.name)
         # Of several copies the one that runs is shown.
         if key not in found or (found[key].state and not service.state):
@@ -59,7 +73,9 @@ def _is_done(container: Mapping[str, Any]) -> bool:
     return ended and policy == "no" and not _of(container, "State", "ExitCode")
 
 
-def _service(container: Mapping[str, Any], labels: Mapping[str, str]) -> Found:
+def _service(
+    container: Mapping[str, Any], labels: Mapping[str, str], listens: bool | None
+) -> Found:
     name = str(container.get("Name", "")).lstrip("/")
     project, service = labels.get(f"{COMPOSE}project"), labels.get(f"{COMPOSE}service")
     networks = _of(container, "NetworkSettings", "Networks") or {}
@@ -84,15 +100,28 @@ def _service(container: Mapping[str, Any], labels: Mapping[str, str]) -> Found:
         resource=resource,
         state=_state(_of(container, "State") or {}),
         pid=_of(container, "State", "Pid") or 0,
-        program=str(config.get("Image", "")).rpartition("/")[2].partition(":")[0],
+        program=_program(config, listens),
         hosts=tuple(dict.fromkeys(it for it in (called, *hosts) if it)),
         ports=tuple(published.values()),
         pages=_pages(_of(config, "Healthcheck", "Test") or (), published),
         after=tuple(it.partition(":")[0] for it in waited.split(",") if it),
         told=Told(texts),
         aliases=names_in(texts),
-        missing=("log (docker keeps it)",),
+        has_health_check=bool(_of(container, "State", "Health", "Status")),
     )
+
+
+def _program(config: Mapping[str, Any], listens: bool | None) -> str:
+    """Return the name of the image; empty where that names a database which the container does not run.
+
+    Backup jobs often use the database's image for its client programs.
+    """
+    image = str(config.get("Image", "")).rpartition("/")[2].partition(":")[0]
+    if not kind_of(image)[1]:
+        return image
+    if listens is None:
+        listens = not _CLIENT_COMMAND.search(f"{config.get('Entrypoint')} {config.get('Cmd')}")
+    return image if listens and not _TOOL_IMAGE.search(image.lower()) else ""
 
 
 def _state(state: Mapping[str, Any]) -> str:

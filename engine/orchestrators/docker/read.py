@@ -7,8 +7,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from engine.life import Hold
 from engine.orchestrators import tools
 from engine.orchestrators.docker.binding import Compose, Docker
+from engine.orchestrators.docker.replicas import current, deploying, findings
 from engine.orchestrators.docker.state import (
     LISTED,
     ONE_OFF,
@@ -18,6 +20,7 @@ from engine.orchestrators.docker.state import (
     chosen,
     containers_in,
     end_in,
+    in_project,
     look_from_docker,
     unix_ms,
 )
@@ -25,6 +28,7 @@ from engine.orchestrators.found import UNREACHABLE
 from engine.orchestrators.look import Look, Unreadable
 from engine.orchestrators.own_dials import replicas_dial
 from engine.orchestrators.tools import Refused
+from engine.process.halted import PROC, is_halted
 
 __all__ = ["Containers", "containers_of", "inspected", "project_containers", "source", "start_line"]
 
@@ -34,13 +38,14 @@ _PODMANS = ("died", "remove")
 """What it calls ``die`` and ``destroy``."""
 _CHANGES = (
     *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
+    "health_status",
     *_PODMANS,
 )
 WATCH = (
     *("docker", "events", "--filter", "type=container"),
     *(word for change in _CHANGES for word in ("--filter", f"event={change}")),
 )
-"""Speaks when containers change; of health checks, each of which runs a process, it is silent.
+"""Speaks when containers change; of health checks, each of which runs a process, only when the verdict changes.
 
 In its own words, which nobody reads: the fields that a format may name change from version to version.
 """
@@ -57,6 +62,10 @@ class Containers:
     def __init__(self) -> None:
         self._ends: dict[str, tuple[str, End]] = {}
         """By container: the run that was looked at, and how one had ended then."""
+        self._halted: dict[str, int] = {}
+        """By container: since when a signal has stopped its processes, in Unix milliseconds."""
+        self._passed: set[str] = set()
+        """The containers that were seen to pass their health check."""
 
     async def look(self, bindings: Mapping[str, Docker | Compose]) -> dict[str, Look | Unreadable]:
         """What Docker says of each.
@@ -66,20 +75,44 @@ class Containers:
         """
         listed = await _listed()
         ids = {service: chosen(listed, binding) for service, binding in bindings.items()}
-        found = {it.id: it for it in await inspected(it for some in ids.values() for it in some)}
+        wanted = [it for some in ids.values() for it in some]
+        # A deployment concerns the whole project, whichever of its services are asked for.
+        projects = {it.project for it in bindings.values() if isinstance(it, Compose)}
+        others = [it for project in projects for it in in_project(listed, project)]
+        everything = {it.id: it for it in await inspected((*wanted, *others))}
+        found = {it: everything[it] for it in wanted if it in everything}
+        now_ms = time.time_ns() // 1_000_000
+        busy = deploying(everything.values(), now_ms)
+        self._remember(everything, listed, now_ms)
         self._ends = {name: end for name, end in self._ends.items() if name in found}
         ends = {it.id: await self._end(it) for it in found.values()}
         looks: dict[str, Look | Unreadable] = {}
         for service, binding in bindings.items():
-            containers = [found[it] for it in ids[service] if it in found]
-            looks[service] = (
-                _look(binding, containers, ends) if containers else _nowhere(binding, listed)
+            containers = current([found[it] for it in ids[service] if it in found], now_ms)
+            if not containers:
+                looks[service] = _nowhere(binding, listed)
+                continue
+            look = _look(binding, containers, ends)
+            is_busy = any(it.labels.get(PROJECT) in busy for it in containers)
+            looks[service] = msgspec.structs.replace(
+                look,
+                complaints=findings(containers, ends, self._halted, self._passed),
+                hold=Hold.DEPLOYMENT if is_busy else look.hold,
             )
         return looks
 
+    def _remember(self, seen: Mapping[str, Container], listed: str, now_ms: int) -> None:
+        """Update what is known of the containers that were ``seen``, and forget those that were removed."""
+        existing = {line.partition("\t")[0] for line in listed.splitlines()}
+        self._passed &= existing
+        self._passed |= {it.id for it in seen.values() if it.has_passed_check}
+        halted = {it.id: self._halted.get(it.id, now_ms) for it in seen.values() if _is_halted(it)}
+        unseen = existing - seen.keys()
+        self._halted = {name: at for name, at in self._halted.items() if name in unseen} | halted
+
     async def _end(self, container: Container) -> End:
         """How its last run ended: asked once for each run, as Docker forgets it soon."""
-        if container.alive and not container.restart_count:
+        if container.is_held_back or (container.alive and not container.restart_count):
             return End()
         run = f"{container.state.started_at} {container.alive}"
         known, end = self._ends.get(container.id, ("", End()))
@@ -136,6 +169,17 @@ def _look(
     most = binding.most_replicas if isinstance(binding, Compose) else 0
     look = look_from_docker(containers, ends, grows=bool(most))
     return msgspec.structs.replace(look, dials=replicas_dial(len(containers), most))
+
+
+def _is_halted(container: Container) -> bool:
+    """Check whether a signal has stopped a container's processes; False if Docker runs on another host."""
+    pid = container.state.pid
+    if not container.alive or not pid or not is_halted(pid):
+        return False
+    try:
+        return container.id in (PROC / str(pid) / "cgroup").read_text(errors="replace")
+    except OSError:
+        return False
 
 
 async def _listed() -> str:

@@ -2,12 +2,13 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
+from itertools import takewhile
 
 import msgspec
 
 from engine.bounded_json import uncollected
 from engine.exit_codes import OUT_OF_MEMORY, in_words
-from engine.life import Phase
+from engine.life import Hold, Phase, Who
 from engine.orchestrators.docker.binding import Compose, Docker
 from engine.orchestrators.look import Look
 from engine.orchestrators.state_words import MAX_RELEASE
@@ -24,10 +25,38 @@ LISTED = "\t".join(
 ID_DIGITS = 12
 
 
+_CANNOT_RUN = (126, 127)
+"""Exit codes of a shell for a command that is not executable or not found."""
+
+
+class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
+    """One of the latest results of a health check."""
+
+    start: str = ""
+    exit_code: int = 0
+    output: str = ""
+
+    @property
+    def could_not_run(self) -> bool:
+        """Whether the check's own command is missing, which says nothing about the service."""
+        is_missing = self.exit_code != 0 and (
+            "executable file not found" in self.output or ": not found" in self.output
+        )
+        return is_missing or self.exit_code in _CANNOT_RUN
+
+
 class HealthCheck(msgspec.Struct, frozen=True, rename="pascal"):
     """``State.Health`` of a container whose image or maker set a health check."""
 
     status: str = ""
+    log: list[HealthResult] | None = None
+    """The oldest first."""
+
+    @property
+    def failing_since_ms(self) -> int:
+        """When the oldest of the latest failures in a row began; 0 where none is recorded."""
+        failures = list(takewhile(lambda it: it.exit_code, reversed(self.log or ())))
+        return unix_ms(failures[-1].start) if failures else 0
 
 
 class State(msgspec.Struct, frozen=True, rename="pascal"):
@@ -95,6 +124,28 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
     restart_count: int = 0
     config: Config = Config()
     host_config: HostConfig = HostConfig()
+    created: str = ""
+
+    @property
+    def is_held_back(self) -> bool:
+        """Whether it was created and nobody has tried to start it; Podman has three words for that."""
+        return (
+            self.state.status in {"created", "configured", "initialized"} and not self.state.error
+        )
+
+    @property
+    def has_passed_check(self) -> bool:
+        """Whether Docker's record of its health check shows a success."""
+        health = self.state.health or HealthCheck()
+        return health.status == "healthy" or any(not it.exit_code for it in health.log or ())
+
+    @property
+    def is_unhealthy(self) -> bool:
+        """Whether it runs and fails its health check. Docker also calls a paused container unhealthy."""
+        health = self.state.health
+        if health is None or health.status != "unhealthy" or self.state.status != "running":
+            return False
+        return not (health.log and health.log[-1].could_not_run)
 
     @property
     def labels(self) -> Mapping[str, str]:
@@ -154,6 +205,12 @@ def chosen(listed: str, binding: Docker | Compose) -> list[str]:
     return found
 
 
+def in_project(listed: str, project: str) -> list[str]:
+    """Return the IDs of a Compose project's containers in ``docker ps``, without one-off containers."""
+    rows = ((line.split("\t") + [""] * 5)[:5] for line in listed.splitlines())
+    return [row[0] for row in rows if row[2] == project and row[4].lower() != "true"]
+
+
 def end_in(events: str) -> End:
     """What ``docker events`` tells of a container's last end: ``die``, ``oom`` and ``stop``.
 
@@ -205,6 +262,17 @@ def look_from_docker(
 
     Where it ``grows`` by itself its run is named by the oldest one: one more is no other run.
     """
+    hold = Hold.DEPLOYMENT if any(it.is_held_back for it in containers) else Hold.NONE
+    if hold and not any(it.alive for it in containers):
+        return Look(
+            alive=False,
+            exit="never started",
+            phase=Phase.STARTING,
+            replaced_by=Who.DEPLOYMENT,
+            replicas=len(containers),
+            hold=hold,
+        )
+    containers = [it for it in containers if not it.is_held_back]
     named = [min(containers, key=lambda it: it.state.started_at)] if grows else containers
     newest = max(containers, key=lambda it: (it.alive, it.state.started_at))
     end, alive = ends.get(newest.id, End()), newest.alive
@@ -214,14 +282,15 @@ def look_from_docker(
         newest.state.pid,
         unix_ms(newest.state.started_at),
         newest.release,
-        "" if alive else _exit(newest.state),
-        on_purpose=not alive and _by_hand(newest, end),
+        "" if alive else newest.state.how,
+        on_purpose=not alive and was_stopped(newest, end),
         restarts=max(it.restart_count for it in containers),
         last_exit=end.how if alive and newest.restart_count else "",
         phase=_phase(newest),
         ended_ms=unix_ms(newest.state.finished_at),
         replicas=len(containers),
         made="" if grows else newest.id,
+        hold=hold,
     )
 
 
@@ -242,13 +311,8 @@ def _by_id(container: Container) -> str:
     return container.id
 
 
-def _exit(state: State) -> str:
-    if state.status == "created":
-        return "never started"
-    return state.how
-
-
-def _by_hand(container: Container, end: End) -> bool:
+def was_stopped(container: Container, end: End) -> bool:
+    """Check whether somebody stopped a container that does not run."""
     if container.state.stopped_by_user:
         return True
     if end.by_hand is not None:

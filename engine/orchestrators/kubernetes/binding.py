@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from typing import Literal
+from typing import ClassVar, Literal
 
 from engine.orchestrators.bound import Bound
 from engine.orchestrators.names import MostReplicas, check_name
@@ -16,6 +16,8 @@ _CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")
 
 class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes"):
     """A workload in a cluster."""
+
+    uses_host_packages: ClassVar[bool] = False
 
     context: str
     """As ``kubectl config get-contexts`` calls it; empty inside the cluster, where there is none."""

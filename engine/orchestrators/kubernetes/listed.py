@@ -122,7 +122,6 @@ def _service(
         hosts=(*names, *(f"{it}.{namespace}" for it in names)),
         told=told_in(template["spec"], namespace, maps),
         aliases=names_in(texts_in(template["spec"], namespace, maps)),
-        missing=("log (the cluster keeps it)",),
         job=is_job,
         addresses=() if is_job else addresses(workload, fronts, ways),
         leading=tuple(leading_to(fronts, shared)),

@@ -15,8 +15,11 @@ from engine.orchestrators.systemd.state import (
     PROPERTIES,
     STOPPING,
     ended_by_itself,
+    has_ended_cleanly,
+    is_trigger_down,
     last_exit_in,
     look_from_systemd,
+    triggers_of,
     units_in,
 )
 
@@ -50,11 +53,12 @@ class Units:
         shown = units_in(await tools.ask(asked, mend=by_hand))
         if len(shown) != len(units):
             raise Unreadable("systemctl tells of other units than it was asked for")
+        down = await _triggers_down(systemctl, shown)
         booted_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
         found: dict[str, Look | Unreadable] = {}
         for (service, binding), properties in zip(bindings.items(), shown, strict=True):
             try:
-                seen = look_from_systemd(binding.unit, properties, booted_ms)
+                seen = look_from_systemd(binding.unit, properties, booted_ms, down)
                 found[service] = await self._complete(binding, seen)
             except Unreadable as error:
                 found[service] = error
@@ -91,6 +95,19 @@ class Units:
             by_itself = ended_by_itself(said)
             self._announced[binding.unit] = (seen.run, by_itself)
         return by_itself
+
+
+async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, str]]) -> set[str]:
+    """Return the socket and path units of idle services that would not start them.
+
+    Raises:
+        Unreadable: systemd does not answer.
+    """
+    triggers = [it for unit in shown if has_ended_cleanly(unit) for it in triggers_of(unit)]
+    if not triggers:
+        return set()
+    states = units_in(await tools.ask((*systemctl, "show", "--property=Id,ActiveState", *triggers)))
+    return {it.get("Id", "") for it in states if is_trigger_down(it)}
 
 
 async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:

@@ -1,10 +1,10 @@
 """What ``systemctl show`` and the journal tell of a unit (pure)."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 import msgspec
 
-from engine.life import CLEAN, Phase
+from engine.life import CLEAN, ON_DEMAND, Phase
 from engine.orchestrators.look import Look, Unreadable
 
 PROPERTIES = (
@@ -22,6 +22,9 @@ PROPERTIES = (
     "ExecMainStartTimestampMonotonic",
     "ExecMainExitTimestampMonotonic",
     "ActiveExitTimestampMonotonic",
+    "TriggeredBy",
+    "StopWhenUnneeded",
+    "UnitFileState",
 )
 EXITED = "98e322203f7a4ed290d09fe03c09fe15"
 """What the journal calls "the main process has exited" otherwise than well, in every language …"""
@@ -36,6 +39,10 @@ _CODES = {"1": "code", "2": "signal", "3": "signal"}
 _COMING = {"activating": Phase.STARTING}
 _SERVERS = {"notify", "notify-reload", "forking", "dbus"}
 """Types of units that say when they are ready to serve: one that ends by itself has broken, whatever it returns."""
+_ON_DEMAND = (".socket", ".path")
+"""Suffixes of the units that start a service when there is work for it."""
+_BEFORE_MAIN = {"condition", "start-pre", "start", "start-post"}
+"""Sub-states of a start in which a unit may have no main process yet."""
 _GAVE_UP = {"start-limit-hit": "started too often, so systemd gave up"}
 
 
@@ -47,8 +54,35 @@ def units_in(shown: str) -> list[dict[str, str]]:
     ]
 
 
-def look_from_systemd(unit: str, shown: Mapping[str, str], booted_ms: int) -> Look:
+def triggers_of(shown: Mapping[str, str]) -> list[str]:
+    """Return the socket and path units that start a unit on demand."""
+    return [it for it in shown.get("TriggeredBy", "").split() if it.endswith(_ON_DEMAND)]
+
+
+def is_trigger_down(shown: Mapping[str, str]) -> bool:
+    """Check whether a socket or path unit is known to start nothing now."""
+    return shown.get("ActiveState") in {"inactive", "failed"}
+
+
+def has_ended_cleanly(shown: Mapping[str, str]) -> bool:
+    """Check whether a unit has no process, and systemd has recorded no failure of it."""
+    is_down = shown.get("ActiveState") in {"inactive", "deactivating"}
+    return is_down and shown.get("Result") == "success" and not _number(shown, "MainPID")
+
+
+def _starts_on_demand(shown: Mapping[str, str], down: Collection[str]) -> bool:
+    # A D-Bus service that cannot be enabled is started by the first call to its name.
+    by_bus = (shown.get("Type"), shown.get("UnitFileState")) == ("dbus", "static")
+    by_trigger = any(it not in down for it in triggers_of(shown))
+    return by_trigger or by_bus or shown.get("StopWhenUnneeded") == "yes"
+
+
+def look_from_systemd(
+    unit: str, shown: Mapping[str, str], booted_ms: int, triggers_down: Collection[str] = ()
+) -> Look:
     """What systemd says of a unit; ``booted_ms`` is when its monotonic clock was at 0.
+
+    ``triggers_down`` names the socket and path units that are stopped or have failed.
 
     Raises:
         Unreadable: it has no such unit.
@@ -60,7 +94,11 @@ def look_from_systemd(unit: str, shown: Mapping[str, str], booted_ms: int) -> Lo
     started_us = _number(shown, "ExecMainStartTimestampMonotonic")
     ended_us = _number(shown, "ExecMainExitTimestampMonotonic")
     alive = state in _UP or (pid > 0 and state in {"activating", "deactivating"})
-    return Look(
+    is_beginning = state == "activating" and shown.get("SubState") in _BEFORE_MAIN
+    if is_beginning and not alive and not _number(shown, "NRestarts"):
+        # The times and the exit status may still be those of the previous process.
+        return Look(False, shown.get("InvocationID", ""), exit="starting", phase=Phase.STARTING)
+    look = Look(
         alive,
         shown.get("InvocationID", ""),
         pid,
@@ -71,6 +109,9 @@ def look_from_systemd(unit: str, shown: Mapping[str, str], booted_ms: int) -> Lo
         phase=_phase(shown, alive=alive),
         ended_ms=booted_ms + ended_us // 1_000 if ended_us else 0,
     )
+    if has_ended_cleanly(shown) and _starts_on_demand(shown, triggers_down):
+        return msgspec.structs.replace(look, exit=ON_DEMAND, on_purpose=False, phase=Phase.ENDED)
+    return look
 
 
 def _phase(shown: Mapping[str, str], *, alive: bool) -> Phase:
@@ -82,6 +123,9 @@ def _phase(shown: Mapping[str, str], *, alive: bool) -> Phase:
     returned = (shown.get("Result"), shown.get("ExecMainCode"), shown.get("ExecMainStatus"))
     is_clean = returned == ("success", "1", "0")
     if is_clean and (state == "activating" or shown.get("Type") not in _SERVERS):
+        return Phase.ENDED
+    is_timed = any(it.endswith(".timer") for it in shown.get("TriggeredBy", "").split())
+    if is_timed and has_ended_cleanly(shown):
         return Phase.ENDED
     return Phase.RETRYING if state == "activating" else Phase.NONE
 

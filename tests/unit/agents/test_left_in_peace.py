@@ -98,7 +98,7 @@ def test_a_restart_by_somebody_opens_nothing_while_it_lasts_nor_after() -> None:
         (
             Life(State.RESTARTED, site.now_ms + 5_000, Who.PERSON, up_ms=site.now_ms + 6_000),
             True,
-            60,
+            22,
         ),
     ):
         for _ in range(seconds):
@@ -120,11 +120,14 @@ def test_a_run_that_nobody_is_known_to_have_started_is_only_called_starting() ->
 def test_a_start_that_never_ends_is_an_incident_after_its_time() -> None:
     site = Site()
     life = Life(State.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms)
-    site.pass_s(119, life, answer=HealthAnswer.SILENT)
+    site.pass_s(24, life, answer=HealthAnswer.SILENT)
     assert site.alarm is None
+
+    site.pass_s(6, life, answer=HealthAnswer.SILENT)
+    assert site.alarm == "customers"
     assert why_it_waits(site.window, STORE, site.now_ms)
 
-    site.pass_s(8, life, answer=HealthAnswer.SILENT)
+    site.pass_s(97, life, answer=HealthAnswer.SILENT)
 
     assert site.alarm is not None
     assert not why_it_waits(site.window, STORE, site.now_ms)
@@ -168,10 +171,10 @@ def test_a_crash_between_two_looks_leaves_the_same_trace_and_a_restart_none() ->
 def test_whoever_was_stopped_is_not_missed_and_those_who_need_him_suffer_in_the_end() -> None:
     site = Site()
     life = Life(State.STOPPED, site.now_ms, Who.PERSON)
-    site.pass_s(60, life, alive=False, answer=HealthAnswer.REFUSED)
+    site.pass_s(19, life, alive=False, answer=HealthAnswer.REFUSED)
     assert site.alarm is None
 
-    site.pass_s(75, life, alive=False, answer=HealthAnswer.REFUSED)
+    site.pass_s(6, life, alive=False, answer=HealthAnswer.REFUSED)
 
     assert site.alarm == "customers"
     found = detection.anomalies(site.window, FLEET, site.now_ms)

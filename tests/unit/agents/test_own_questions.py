@@ -161,7 +161,7 @@ def test_what_has_just_been_started_has_time_until_its_first_good_answer() -> No
     eyes = Eyes()
     eyes.page("good", "good")
     eyes.started_ms[STORE] = eyes.now_ms
-    eyes.wait(50_000)
+    eyes.wait(10_000)
     eyes.count("bad")
     eyes.count("bad")
     assert eyes.likelihood(FRONT, ERRORS) == 0

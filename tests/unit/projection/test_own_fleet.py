@@ -91,7 +91,7 @@ def test_whom_a_signal_has_stopped_is_not_called_well(
             Life(State.RESTARTED, NOW_MS, Who.PERSON),
             True,
             Health.WARN,
-            "started just now by somebody else; judged from 08:02:00 UTC on",
+            "started just now by somebody else; judged from 08:00:25 UTC on",
         ),
         (Life(State.DEAD, NOW_MS), False, Health.BROKEN, "exited: code 3"),
     ],
@@ -147,7 +147,7 @@ def test_work_that_was_never_begun_is_not_called_done() -> None:
 def test_a_site_that_fails_its_users_says_whose_start_excuses_it_and_until_when() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     before = Life(State.STARTING, NOW_MS - 9_000_000, up_ms=1)
-    restarted = Life(State.RESTARTED, NOW_MS + 45_000, Who.PERSON, up_ms=NOW_MS + 46_000)
+    restarted = Life(State.RESTARTED, NOW_MS + 58_000, Who.PERSON, up_ms=NOW_MS + 59_000)
     for asked, failed in ((1, 0), (2, 0), (3, 1), (4, 2)):
         at_ms = NOW_MS + 20_000 * asked
         life = restarted if failed else before
@@ -160,7 +160,7 @@ def test_a_site_that_fails_its_users_says_whose_start_excuses_it_and_until_when(
 
     row = Projection(Court().council, window).state(NOW_MS + 81_000).services["orders"]
 
-    whose = "payments was started 35 s ago by somebody else; judged from 08:02:45 UTC on"
+    whose = "payments was started 20 s ago by somebody else; judged from 08:01:23 UTC on"
     assert (row.health, row.note) == (Health.WARN, f"fails its users, as {whose}")
 
 

@@ -1,0 +1,44 @@
+"""Process trees in ``/proc``, and whether a signal has stopped them (a shell)."""
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+__all__ = ["is_halted", "is_stopped", "tree_of"]
+
+PROC = Path("/proc")
+MAX_PROCESSES = 256
+"""Of one tree."""
+
+
+def is_halted(first: int, proc: Path = PROC) -> bool:
+    """Check whether all processes that do the work under ``first`` are stopped; a parent only waits."""
+    workers = [pid for pid, is_parent in tree_of(first, proc) if not is_parent]
+    return bool(workers) and all(is_stopped(it, proc) for it in workers)
+
+
+def is_stopped(pid: int, proc: Path = PROC) -> bool:
+    """Check whether a signal has stopped a process."""
+    try:
+        # Its name is any bytes, and may end within a letter.
+        stat = (proc / str(pid) / "stat").read_bytes()
+    except OSError:
+        return False
+    return stat.rpartition(b")")[2].split()[:1] == [b"T"]
+
+
+def tree_of(
+    first: int, proc: Path = PROC, limit: int = MAX_PROCESSES
+) -> Iterator[tuple[int, bool]]:
+    """Yield a process and its descendants, each with whether it has children."""
+    rest = [first]
+    for _ in range(limit):
+        if not rest:
+            return
+        pid = rest.pop(0)
+        started: list[int] = []
+        with contextlib.suppress(OSError):  # It has exited.
+            for children in (proc / str(pid)).glob("task/*/children"):
+                started += map(int, children.read_text().split())
+        rest += started
+        yield pid, bool(started)

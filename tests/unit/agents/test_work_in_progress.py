@@ -1,0 +1,307 @@
+"""Five agents during deployments, upgrades and starts: no action, and no hidden outage."""
+
+from collections.abc import Sequence
+
+import pytest
+from msgspec.structs import replace
+
+from engine.agents.mind import Mind, Now
+from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.council import IncidentStatus
+from engine.life import ON_DEMAND, Course, Hold, Phase, follow
+from engine.orchestrators.docker.replicas import findings
+from engine.orchestrators.docker.state import Container, look_from_docker
+from engine.orchestrators.look import Look
+from engine.telemetry.samples import LinkSeen, LogSeen, Observation, StatusSeen
+from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.vocabulary import (
+    FaultKind,
+    Generation,
+    Hypothesis,
+    Operation,
+    Proposed,
+    RestartService,
+    ServiceName,
+)
+from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
+from tests.unit.agents.test_mind import Memory
+from tests.unit.orchestrators.test_docker_replicas import created, iso, running
+
+BEGAN_MS = 1_800_000_000_000
+RUNNING = Look(True, "first", 7, BEGAN_MS - 3_600_000)
+ORDERS = ServiceName("orders")
+PROBE_EVERY_S = 5
+CRASHED = replace(RUNNING, alive=False, exit="code 1")
+
+
+class Site:
+    """The probe requests ``orders``, which calls ``payments``. Only ``payments`` changes."""
+
+    def __init__(self) -> None:
+        self.court, self.now_ms = Court(), BEGAN_MS
+        self.windows = [SlidingWindow(MANIFEST, awaits_all=False) for _ in AGENTS]
+        self.minds = [
+            Mind(agent, signer_of(agent), self.court.council, window, Memory())
+            for agent, window in zip(AGENTS, self.windows, strict=True)
+        ]
+        self.courses: dict[str, Course] = {}
+        self.operations: list[Operation] = []
+        self.requests = self.errors = 0
+        self.run(40)
+
+    def run(
+        self,
+        seconds: int,
+        payments: Look | None = RUNNING,
+        *,
+        failing: bool = False,
+        reason: str = "",
+        hold: Hold = Hold.NONE,
+        error_line: str = "",
+    ) -> None:
+        """Let time pass; without ``payments`` the orchestrator reports nothing."""
+        for _ in range(seconds):
+            self.now_ms += 1_000
+            seen: list[Observation] = []
+            if payments is not None:
+                seen.append(StatusSeen(self.now_ms, self._status(payments, hold or payments.hold)))
+            if self.now_ms // 1_000 % PROBE_EVERY_S == 0:
+                self.requests, self.errors = self.requests + 1, self.errors + failing
+                seen.append(LinkSeen(self.now_ms, USERS, ORDERS, self.requests, self.errors))
+            if error_line:
+                seen.append(LogSeen(self.now_ms, ORDERS, "error", error_line, 1))
+            for window in self.windows:
+                for it in seen:
+                    window.add(it)
+            for mind in self.minds:
+                for operation in mind.step(Now(self.now_ms, self.now_ms)):
+                    self.court.say(mind.agent, operation)
+                    self.operations.append(operation)
+
+    def _status(self, payments: Look, hold: Hold) -> FleetStatus:
+        statuses = []
+        for spec in MANIFEST.service:
+            look = payments if spec.name == PAYMENTS else RUNNING
+            course, _ = follow(spec.name, self.courses.get(spec.name), look, self.now_ms)
+            self.courses[spec.name] = course
+            statuses.append(
+                ServiceStatus(
+                    spec.name,
+                    look.alive,
+                    Generation(look.pid, look.started_ms, "1"),
+                    look.exit,
+                    complaints=look.complaints,
+                    life=replace(course.life, hold=hold),
+                )
+            )
+        return FleetStatus(tuple(statuses))
+
+    def restarted(self) -> Look:
+        return Look(True, f"run {self.now_ms}", 8, self.now_ms)
+
+    def stopped(self) -> Look:
+        return replace(RUNNING, alive=False, on_purpose=True, ended_ms=self.now_ms)
+
+    @property
+    def statuses(self) -> list[IncidentStatus]:
+        return [it.status for it in self.court.council.incidents.values()]
+
+    @property
+    def plans(self) -> list[Proposed]:
+        return [it for it in self.operations if isinstance(it, Proposed)]
+
+    @property
+    def suspect(self) -> Hypothesis:
+        (incident,) = self.court.council.open_incidents
+        assert incident.last_diagnosis is not None
+        return incident.last_diagnosis.hypotheses[0]
+
+
+def of_docker(containers: Sequence[Container], passed: Sequence[str] = ()) -> Look:
+    look = look_from_docker(containers, {})
+    return replace(look, complaints=findings(containers, {}, {}, passed))
+
+
+def test_a_deployment_with_a_short_outage_opens_nothing() -> None:
+    site = Site()
+    site.run(18, of_docker([created("a", site.now_ms)]), failing=True)
+    started = of_docker([running("a", site.now_ms)])
+    site.run(10, started, failing=True)
+    site.run(30, started)
+
+    assert site.statuses == []
+
+
+def test_a_long_migration_that_fails_no_user_opens_nothing() -> None:
+    site = Site()
+    site.run(150, of_docker([created("a", site.now_ms)]))
+
+    assert site.statuses == []
+
+
+def test_a_stuck_deployment_is_escalated_and_its_container_is_never_started() -> None:
+    site = Site()
+    held = of_docker([created("a", site.now_ms)])
+    site.run(32, held, failing=True)
+    assert site.court.council.open_incidents
+
+    site.run(120, held, failing=True)
+
+    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert site.suspect.service == PAYMENTS
+    assert "Container shop-a" in site.suspect.evidence[0].template
+
+
+def test_the_steps_of_a_deployment_share_one_allowance() -> None:
+    site = Site()
+    site.run(18, site.stopped(), failing=True)
+    site.run(22, of_docker([created("a", site.now_ms)]), failing=True)
+    assert site.statuses == []
+
+    site.run(12, of_docker([running("a", site.now_ms)]), failing=True)
+
+    assert site.court.council.open_incidents
+
+
+def test_an_outage_after_a_restart_opens_an_incident_within_30_s_and_restarts_nothing() -> None:
+    site = Site()
+    look = site.restarted()
+    site.run(30, look, failing=True)
+    assert site.court.council.open_incidents
+
+    site.run(28, look, failing=True)
+
+    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+
+
+def test_a_start_that_is_usually_slow_opens_nothing() -> None:
+    site = Site()
+    for seconds in (32, 38):
+        opened = len(site.statuses)
+        look = site.restarted()
+        site.run(seconds, look, failing=True)
+        site.run(40, look)
+
+    assert (opened, len(site.statuses)) == (1, 1)
+
+
+def test_one_long_outage_does_not_become_the_usual_start() -> None:
+    site = Site()
+    look = site.restarted()
+    site.run(100, look, failing=True)
+    site.run(40, look)
+    assert not site.court.council.open_incidents
+
+    site.run(52, site.restarted(), failing=True)
+
+    assert site.court.council.open_incidents
+
+
+@pytest.mark.parametrize("probe_fails", [True, False])
+def test_a_stopped_dependency_is_escalated_when_its_callers_fail(probe_fails: bool) -> None:
+    site = Site()
+    stopped = site.stopped()
+    line = "" if probe_fails else "CannotConnectError: no route to <text>"
+    site.run(28, stopped, failing=probe_fails, error_line=line)
+    assert site.court.council.open_incidents
+
+    site.run(30, stopped, failing=probe_fails, error_line=line)
+
+    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert (site.suspect.service, site.suspect.kind) == (PAYMENTS, FaultKind.UNREACHABLE)
+
+
+def test_rare_errors_keep_the_incident_about_a_stopped_dependency_open() -> None:
+    site = Site()
+    stopped = site.stopped()
+    for _ in range(10):
+        site.run(8, stopped)
+        site.run(1, stopped, error_line="CannotConnectError: no route to <text>")
+
+    assert site.statuses == [IncidentStatus.HANDED_OVER]
+
+
+def test_an_everyday_error_line_is_not_blamed_on_a_stopped_service() -> None:
+    site = Site()
+    site.run(40, error_line="cannot parse feed <text>")
+    site.run(60, site.stopped(), error_line="cannot parse feed <text>")
+
+    assert site.statuses == []
+
+
+@pytest.mark.parametrize("down", [CRASHED, replace(CRASHED, exit="code 0", phase=Phase.ENDED)])
+def test_a_package_upgrade_that_stops_a_service_briefly_opens_nothing(down: Look) -> None:
+    site = Site()
+    site.run(15, down, failing=True, hold=Hold.UPGRADE)
+    look = site.restarted()
+    site.run(3, look, failing=True, hold=Hold.UPGRADE)
+    site.run(30, look)
+
+    assert site.statuses == []
+
+
+def test_a_long_package_upgrade_is_escalated_without_a_plan() -> None:
+    site = Site()
+    site.run(70, CRASHED, failing=True, hold=Hold.UPGRADE)
+
+    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert site.suspect.service == PAYMENTS
+
+
+def test_a_service_that_stays_down_after_an_upgrade_is_restarted() -> None:
+    site = Site()
+    site.run(10, CRASHED, failing=True, hold=Hold.UPGRADE)
+    site.run(15, CRASHED, failing=True)
+
+    assert [type(it) for it in site.plans[0].plan.actions] == [RestartService]
+
+
+def unhealthy(name: str, now_ms: int) -> Container:
+    log = [{"Start": iso(now_ms), "ExitCode": -1, "Output": "Health check exceeded timeout (5s)"}]
+    return running(name, BEGAN_MS - 60_000, Health={"Status": "unhealthy", "Log": log})
+
+
+def test_one_unhealthy_replica_opens_an_incident_that_names_it() -> None:
+    site = Site()
+    first, second = (running(it, BEGAN_MS - 60_000) for it in "ab")
+    site.run(60, of_docker([first, second]))
+    site.run(10, of_docker([first, unhealthy("b", site.now_ms)], passed=["a", "b"]))
+
+    assert site.suspect.service == PAYMENTS
+    assert site.suspect.evidence[0].template == "Container shop-b fails its Docker health check"
+    assert site.plans
+
+
+def test_a_container_that_never_passed_its_health_check_is_escalated_not_restarted() -> None:
+    site = Site()
+    site.run(90, of_docker([unhealthy("a", site.now_ms)]))
+
+    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+
+
+def test_a_restart_during_which_the_orchestrator_does_not_answer_opens_nothing() -> None:
+    site = Site()
+    look = site.restarted()
+    site.run(16, None, failing=True)
+    site.run(3, look, failing=True)
+    site.run(20, look)
+
+    assert site.statuses == []
+
+
+def test_a_silent_orchestrator_delays_an_outage_only_briefly() -> None:
+    site = Site()
+    site.run(30, None, failing=True)
+
+    assert site.court.council.open_incidents
+
+
+def test_a_service_that_is_idle_until_needed_is_not_blamed_for_an_outage() -> None:
+    site = Site()
+    idle = replace(CRASHED, exit=ON_DEMAND, phase=Phase.ENDED)
+    site.run(20, idle)
+    assert site.statuses == []
+
+    site.run(50, idle, failing=True)
+
+    assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
