@@ -28,6 +28,7 @@ __all__ = [
     "What",
     "Who",
     "answered",
+    "failed_request",
     "follow",
     "heard",
 ]
@@ -44,6 +45,8 @@ START_OUTAGE_MS = 25_000
 """Requests may fail this long during a start, unless the service is known to start more slowly."""
 STOP_OUTAGE_MS = 20_000
 """Requests may fail this long after somebody stopped a service: the stop may be the first half of a restart."""
+ERRORS_OUTAGE_MS = 3_000
+"""A service that has started may answer with errors this long, while it opens its connections."""
 MAX_FIRST_START_MS = 35_000
 """The most that one observed start adds to the usual start: it may have been an outage."""
 MAX_DEPLOYMENT_MS = 1_800_000
@@ -325,6 +328,8 @@ class View(msgspec.Struct, frozen=True):
     """How long a start usually takes; 0 where none was observed."""
     down_ms: int = 0
     """When the stop or start began that led to this state, with no good answer in between; 0 for none."""
+    erring_ms: int = 0
+    """When this process first answered with an error of its own, which shows that it has started; 0 before."""
 
     @property
     def outage_from_ms(self) -> int:
@@ -333,11 +338,12 @@ class View(msgspec.Struct, frozen=True):
         allowed_ms = STOP_OUTAGE_MS if self.life.state is State.STOPPED else start_ms
         # The steps of one deployment share one allowance.
         in_all_ms = (self.down_ms or self.life.since_ms) + STOP_OUTAGE_MS + start_ms
-        return min(self.life.since_ms + allowed_ms, in_all_ms)
+        from_ms = min(self.life.since_ms + allowed_ms, in_all_ms)
+        return min(from_ms, self.erring_ms + ERRORS_OUTAGE_MS) if self.erring_ms else from_ms
 
     def is_overdue(self, now_ms: int) -> bool:
         """Check whether the service has been stopped or starting for longer than requests may fail."""
-        is_away = self.life.state is State.STOPPED or self.is_starting(now_ms)
+        is_away = self.life.state is State.STOPPED or self.is_in_grace(now_ms)
         return is_away and now_ms >= self.outage_from_ms
 
     def is_in_grace(self, now_ms: int) -> bool:
@@ -421,11 +427,18 @@ def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -
     is_watched = known.met_ms - life.since_ms <= WATCHED_MS
     took_ms = min(at_ms - life.since_ms, UNKNOWN_START_MS) if is_watched and is_timed else 0
     usual_ms = known.usual_ms
-    if took_ms:
+    if took_ms and not known.erring_ms:
         usual_ms = max(min(took_ms, usual_ms + MAX_FIRST_START_MS), usual_ms * 3 // 4)
     return msgspec.structs.replace(
         known, serving_ms=at_ms, longest_ms=max(known.longest_ms, took_ms), usual_ms=usual_ms
     )
+
+
+def failed_request(known: View, asked_ms: int, at_ms: int) -> View:
+    """Return what is known after the service itself answered a request of ``asked_ms`` with an error."""
+    if known.life.state not in STARTS or known.serving_ms or asked_ms < known.life.since_ms:
+        return known
+    return msgspec.structs.replace(known, erring_ms=known.erring_ms or at_ms)
 
 
 def _down_ms(known: View, now: Life) -> int:

@@ -19,7 +19,7 @@ from engine.agents.facts import changed_ms, facts_of
 from engine.agents.ill_links import ill_callers
 from engine.agents.judgement import Judgement
 from engine.agents.lasting_trouble import began_ms
-from engine.agents.left_in_peace import is_stopped
+from engine.agents.left_in_peace import is_stopped, overdue_starts
 from engine.agents.own_questions import suffers_since_ms
 from engine.agents.repair_fit import fits
 from engine.agents.resource_kinds import resource_kind
@@ -68,6 +68,8 @@ PLAIN_WORDS = 4_000
 """Weight of a log line that names the cause."""
 LAST_WORDS = 1_000
 """Weight of what a service said before it ended: that it has ended says more."""
+OVERDUE_START = 4.0
+"""Weight of a start after which users were never served; less than that of a log line that names a cause."""
 UNHEARD = 6_000
 """Weight of a link that lets nothing through."""
 _SIGNALS = {
@@ -150,6 +152,9 @@ def rank(
         return Diagnosis()
     case = _case(window, manifest, now_ms, replaced)
     known = [*call_reasons(case.earned), *fact_reasons(case.facts, case.troubles, case.graph)]
+    if case.users_fail:
+        late = overdue_starts(window, now_ms)
+        known += [Reason(it, Ground.GONE, OVERDUE_START, str(Ground.GONE)) for it in late]
     onsets = [onset_ms(case.troubles[name], fact) for name, fact in case.facts.items()]
     since_ms = min(
         (at for at in onsets if at is not None),

@@ -6,7 +6,8 @@ from engine.agents.check_causes import needs_operator
 from engine.agents.complaints import complaint_for_people
 from engine.agents.exception_surges import outcry
 from engine.agents.ill_links import answers_somebody
-from engine.agents.left_in_peace import is_one_of_many
+from engine.agents.left_in_peace import is_one_of_many, is_overdue
+from engine.agents.own_questions import suffers_since_ms
 from engine.agents.repair_planning import is_seen_unwell, plan
 from engine.agents.too_slow import is_slow_for_good, works_on
 from engine.cluster.catalogues import Catalogue
@@ -40,8 +41,10 @@ def is_for_people(
         or growing_queue(window, service, now_ms)
     ):
         return True
-    if suspected.kind is FaultKind.ERRORS and outcry(window, service, now_ms) is not None:
-        # It runs, and throws: the next run would do the same, but for what a release has brought.
+    throws = suspected.kind is FaultKind.ERRORS and outcry(window, service, now_ms) is not None
+    users_fail = suffers_since_ms(window, now_ms) is not None
+    if throws or (users_fail and is_overdue(window, service, now_ms)):
+        # It throws, or does not come up: the next run would do the same, but for what a release has brought.
         return released_ms(window, service, now_ms) is None
     if window.is_stale(now_ms) or not window.knows_status(service, now_ms):
         return False  # Whoever sees nothing knows of no repair either.

@@ -12,7 +12,15 @@ from engine.agents.check_causes import restart_cannot_fix
 from engine.cluster.fleet_manifest import Manifest
 from engine.life import ON_DEMAND, STARTS, State, View, Who
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.vocabulary import Adjust, EndSession, Plan, Repair, RestartService, ServiceName
+from engine.vocabulary import (
+    Adjust,
+    EndSession,
+    Plan,
+    Repair,
+    RestartService,
+    RollBack,
+    ServiceName,
+)
 
 AFTER_MS = 3_000
 """So long after a service is back its callers' pools and our own questions may still have to find that out."""
@@ -41,7 +49,7 @@ def calm_from_ms(
     swarm's own restart from its beginning on.
 
     Callers are excused until the service is overdue. So is the service itself with ``of_requests``; its own health
-    check and log are excused for the whole grace period.
+    check and log are excused for the whole grace period, unless it answers with errors.
     """
     found: dict[str, int] = {}
     for spec in manifest.service:
@@ -53,7 +61,7 @@ def calm_from_ms(
         # Once it is back, what failed during a long start does not open an incident after the fact.
         short_ms = min(from_ms, view.outage_from_ms) if _is_still_away(view) else from_ms
         for name in (spec.name, *dependents_of(manifest, spec.name)):
-            is_own = name == spec.name and not of_requests
+            is_own = name == spec.name and not of_requests and not view.erring_ms
             found[name] = max(found.get(name, 0), from_ms if is_own else short_ms)
     return found
 
@@ -74,6 +82,23 @@ def is_overdue(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool
     """Check whether ``service`` has been stopped or starting for longer than requests may fail."""
     view = window.life(service)
     return view is not None and view.is_overdue(now_ms)
+
+
+def overdue_starts(window: SlidingWindow, now_ms: int) -> list[ServiceName]:
+    """Return the services whose start is overdue, except those that need another overdue or dead service."""
+    names = [it.name for it in window.manifest.service]
+    away = [it for it in names if is_overdue(window, it, now_ms) or window.dead_for(it, now_ms)[0]]
+    waiting = {
+        caller
+        for it in away
+        for caller in window.manifest.callers_of(it)
+        if it not in window.manifest.callers_of(caller)
+    }
+    return [
+        it
+        for it in away
+        if it not in waiting and is_overdue(window, it, now_ms) and not is_stopped(window, it)
+    ]
 
 
 def awaits_status(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
@@ -136,6 +161,8 @@ def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
     status = window.status(action.service)
     if status is not None and status.exit == ON_DEMAND:
         return f"it is {ON_DEMAND}"
+    if isinstance(action, RollBack) and view.erring_ms and view.is_overdue(now_ms):
+        return ""  # It has started, and fails.
     state = view.life.state if view.is_in_grace(now_ms) else view.state(now_ms)
     is_nobodys = state is State.RESTARTED and view.life.by is Who.UNKNOWN
     return _WHY_LEFT.get(State.STARTING if is_nobodys else state, "")

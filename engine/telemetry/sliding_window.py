@@ -14,7 +14,19 @@ from typing import TYPE_CHECKING, TypeVar, assert_never
 import msgspec
 
 from engine.cluster.fleet_manifest import Manifest, ServiceStatus
-from engine.life import NOT_YET, ON_DEMAND, STARTS, Hold, Life, State, View, Who, answered, heard
+from engine.life import (
+    NOT_YET,
+    ON_DEMAND,
+    STARTS,
+    Hold,
+    Life,
+    State,
+    View,
+    Who,
+    answered,
+    failed_request,
+    heard,
+)
 from engine.senses.outlook import Outlook
 from engine.telemetry.firing_alerts import LATE_MS, FiringAlerts
 from engine.telemetry.history import History
@@ -22,7 +34,7 @@ from engine.telemetry.kept_waiting import KeptWaiting
 from engine.telemetry.loudness import is_frame, names_thrown
 from engine.telemetry.observations_to_records import MOST_LINES, level_of, levels_of, line_of
 from engine.telemetry.own_time import OwnTime
-from engine.telemetry.probe_failures import CheckFailures
+from engine.telemetry.probe_failures import CheckFailures, status_reason
 from engine.telemetry.provenance import Provenance
 from engine.telemetry.records import LogRecord, Point, Span
 from engine.telemetry.samples import USERS as USERS
@@ -68,6 +80,8 @@ MAX_COUNTED = 16
 MAX_NEWCOMERS = 64
 MAX_SAMPLES = 3_000_000
 """Of all metrics together: some 100 MB in each process, while a fleet tells 20,000 of them."""
+_OWN_ERRORS = frozenset(map(status_reason, (500, 501)))
+"""Responses of a running application. A proxy, or a service that is warming up, sends 502, 503 or 504."""
 _DOWN = frozenset({State.DEAD, State.QUIT})
 Link = tuple[str, ServiceName]
 Seen = TypeVar("Seen", HealthSeen, LogSeen)
@@ -243,6 +257,7 @@ class SlidingWindow:
             series.excuses_lateness = self.own_time.is_short(seen.at_ms)
             self.check_failures.note(seen)
             self._add_page(link, series)
+            self._note_error(link[1], seen.reason, seen.at_ms, seen.at_ms)
             if self._first_ms is None:
                 self._first_ms = seen.at_ms
 
@@ -375,6 +390,12 @@ class SlidingWindow:
             ring = self._health[service]
             before_ms = ring[-2].at_ms if len(ring) > 1 else None
             self._serves(service, seen.at_ms - seen.took_ms, seen.at_ms, before_ms)
+        self._note_error(service, seen.reason, seen.at_ms - seen.took_ms, seen.at_ms)
+
+    def _note_error(self, service: ServiceName, reason: str, asked_ms: int, at_ms: int) -> None:
+        view = self._lives.get(service)
+        if view is not None and reason in _OWN_ERRORS:
+            self._lives[service] = failed_request(view, asked_ms, at_ms)
 
     def _add_page(self, link: Link, series: LinkSeries) -> None:
         """Take in what the page has answered that users ask, if this agent asks it itself."""

@@ -12,7 +12,14 @@ from engine.life import ON_DEMAND, Course, Hold, Phase, follow
 from engine.orchestrators.docker.replicas import findings
 from engine.orchestrators.docker.state import Container, look_from_docker
 from engine.orchestrators.look import Look
-from engine.telemetry.samples import LinkSeen, LogSeen, Observation, StatusSeen
+from engine.telemetry.samples import (
+    HealthAnswer,
+    HealthSeen,
+    LinkSeen,
+    LogSeen,
+    Observation,
+    StatusSeen,
+)
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from engine.vocabulary import (
     FaultKind,
@@ -55,7 +62,7 @@ class Site:
         payments: Look | None = RUNNING,
         *,
         failing: bool = False,
-        reason: str = "",
+        health: str = "",
         hold: Hold = Hold.NONE,
         error_line: str = "",
     ) -> None:
@@ -68,6 +75,8 @@ class Site:
             if self.now_ms // 1_000 % PROBE_EVERY_S == 0:
                 self.requests, self.errors = self.requests + 1, self.errors + failing
                 seen.append(LinkSeen(self.now_ms, USERS, ORDERS, self.requests, self.errors))
+            if health:
+                seen.append(HealthSeen(self.now_ms, PAYMENTS, HealthAnswer.UNWELL, 5, health))
             if error_line:
                 seen.append(LogSeen(self.now_ms, ORDERS, "error", error_line, 1))
             for window in self.windows:
@@ -169,9 +178,18 @@ def test_an_outage_after_a_restart_opens_an_incident_within_30_s_and_restarts_no
     site.run(30, look, failing=True)
     assert site.court.council.open_incidents
 
-    site.run(28, look, failing=True)
+    site.run(15, look, failing=True)
 
     assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
+    assert site.suspect.service == PAYMENTS
+
+
+@pytest.mark.parametrize(("status", "is_outage"), [(500, True), (503, False)])
+def test_errors_after_a_start_open_an_incident_at_once(status: int, is_outage: bool) -> None:
+    site = Site()
+    site.run(12, site.restarted(), failing=True, health=f"HTTP status {status}")
+
+    assert (bool(site.statuses), site.plans) == (is_outage, [])
 
 
 def test_a_start_that_is_usually_slow_opens_nothing() -> None:
