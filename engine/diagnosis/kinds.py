@@ -23,6 +23,14 @@ could tell."""
 RELEASED_AND_GONE = 12.0
 """A release that cannot even stay up, or answer, is a bad release before it is a crash or a hang."""
 PER_ANSWER = 3.0
+_FAILS_CHECK = frozenset(
+    {
+        ComplaintKind.FAILS_PROBE,
+        ComplaintKind.UNHEALTHY,
+        ComplaintKind.NEVER_HEALTHY,
+        ComplaintKind.HALTED,
+    }
+)
 
 
 def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[FaultKind, float]:
@@ -38,7 +46,7 @@ def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[Faul
     stuck = said is not None and said.is_new_release
     idle = said is not None and not said.serves
     # It lives, and nobody gets an answer.
-    mute = idle and said is not None and said.kind is ComplaintKind.FAILS_PROBE and not fact.gone
+    mute = idle and said is not None and said.kind in _FAILS_CHECK and not fact.gone
     late = max(witness.late_weight for witness in witnesses)
     failing = max(w.weight if w.ground is Ground.FAILURES else 0.0 for w in witnesses)
     waiting = TOLD_ONCE if callers and late and failing and not fact.answers_somebody else 0.0

@@ -2,8 +2,9 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from engine.discovery.abilities import abilities
+from engine.discovery.abilities import abilities, binding_of
 from engine.discovery.from_prometheus import Metrics
+from engine.orchestrators.bound import Bound
 from engine.orchestrators.found import Found, FoundCall, Looked, Promised, kind_of
 
 __all__ = ["calls_lines", "looked_lines", "promise_lines", "table_lines"]
@@ -45,11 +46,13 @@ def _row(service: Found, metrics: Metrics) -> tuple[str, ...]:
         "status": bool(can) or (service.job and bool(service.resource)),
         "port": service.health.startswith("tcp://"),
         "health page": service.health.startswith("http"),
-        "log": bool(service.log),
+        "health check": service.has_health_check,
+        "log": bool(service.log) or _has_orchestrator_log(service),
         "metrics": is_counted,
     }
     missing = [*service.missing]
-    if not (service.health or service.job) and not kind_of(service.program)[1]:
+    is_checked = service.health or service.has_health_check
+    if not (is_checked or service.job) and not kind_of(service.program)[1]:
         missing.append("health page")
     if not can and not service.job:
         missing.append("status, restart")
@@ -61,6 +64,13 @@ def _row(service: Found, metrics: Metrics) -> tuple[str, ...]:
         ", ".join(_DONE[it] for it in can) or ("a job" if service.job else "watched only"),
         ", ".join(missing),
     )
+
+
+def _has_orchestrator_log(service: Found) -> bool:
+    """Check whether the engine reads the log of ``service`` from its orchestrator."""
+    binding = binding_of(service.resource) if service.resource else None
+    is_missing = any(it.startswith("log ") for it in service.missing)
+    return isinstance(binding, Bound) and binding.keeps_log and not is_missing
 
 
 def calls_lines(calls: Iterable[FoundCall], services: Sequence[Found] = ()) -> Iterator[str]:
