@@ -12,7 +12,7 @@ from typing import NamedTuple
 from engine.agents.aftermath import ALARM_PERMILLE, is_outside
 from engine.agents.diagnosis import graph_of
 from engine.cluster.fleet_manifest import Manifest
-from engine.council import Council, Incident
+from engine.council import Council, Incident, IncidentStatus
 from engine.council.state import WITH_PEOPLE
 from engine.vocabulary import Anomaly, ServiceName, SignalKind
 
@@ -77,6 +77,26 @@ def shown_elsewhere(incident: Incident, council: Council) -> frozenset[ServiceNa
     own = joined_services(incident, council)
     begun = frozenset[ServiceName]().union(*unknown) - seen_first(incident, manifest)
     return begun.union(*named) - own
+
+
+def split_off(incident: Incident, council: Council) -> frozenset[ServiceName]:
+    """Return the services that have an incident of their own and are unrelated to this one's cause.
+
+    Services that fail together are first claimed as one incident. Once its cause is known, the
+    others get their own, and their anomalies no longer keep this one open.
+    """
+    manifest, causes = council.manifest, causes_of(incident)
+    if not causes:
+        return frozenset()
+    own = scope_of(incident, manifest, joined_services(incident, council)).shows_at
+    confirmed = (it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED)
+    elsewhere = {
+        service
+        for it in confirmed
+        if it.key != incident.key
+        for service in (ServiceName(it.subject), *causes_of(it))
+    }
+    return frozenset(elsewhere - own - {incident.subject})
 
 
 def suspects(

@@ -6,7 +6,7 @@
 from engine.agents import aftermath, prediction
 from engine.agents.own_questions import has_seen_it_end
 from engine.agents.past_attempts import did_not_hold, lapses_ms, still_turns_away, turned_away_ms
-from engine.agents.scope import causes_of, joined_services, shown_elsewhere
+from engine.agents.scope import causes_of, joined_services, shown_elsewhere, split_off
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.cluster.fleet_manifest import Manifest
 from engine.council import Council, Incident
@@ -26,9 +26,11 @@ def is_over(
         return False  # It hurts nobody yet; that is no recovery.
     # From format 3 on the log has what was never answered well (``engine.agents.sources``).
     doubts = council.law.fold < Cited.SINCE
-    if not window.awaits_all and not has_seen_it_end(
-        window, incident.anomalies, since_ms, doubts=doubts
-    ):
+    unrelated = split_off(incident, council)
+    own = [
+        it for it in incident.anomalies if it.signal.caller or it.signal.service not in unrelated
+    ]
+    if not window.awaits_all and not has_seen_it_end(window, own, since_ms, doubts=doubts):
         return False  # Whoever has not asked since, or never had a good answer, does not know.
     causes = causes_of(incident)
     about = causes | joined if causes else causes

@@ -1,0 +1,63 @@
+"""Two unrelated services crash together: a restart is judged by its own service alone."""
+
+from engine.account.making import account_of
+from engine.agents.mind import Now
+from engine.cluster.certificate import certificate_digest
+from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.cluster.genesis import ACTUATOR
+from engine.council import IncidentStatus
+from engine.telemetry.samples import StatusSeen
+from engine.vocabulary import Acted, Generation, OutcomeKind, ServiceName
+from tests.court import MANIFEST, PAYMENTS
+from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
+
+CATALOG = ServiceName("catalog")
+
+
+class CrashingFleet(Fleet):
+    """A fleet in which only the first certified restart is carried out."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.down: set[ServiceName] = set()
+        self.runs = {it.name: Generation(7, LONG_AGO_MS, "1") for it in MANIFEST.service}
+        self.has_restarted = False
+
+    def run(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.now_ms += 1_000
+            runs = (
+                ServiceStatus(name, name not in self.down, it) for name, it in self.runs.items()
+            )
+            self.tell(StatusSeen(self.now_ms, FleetStatus(tuple(runs))))
+            for agent, (mind, _) in self.minds.items():
+                for operation in mind.step(Now(self.now_ms, self.now_ms)):
+                    self.court.say(agent, operation)
+            self._restart_once()
+
+    def _restart_once(self) -> None:
+        for incident in self.court.council.open_incidents:
+            certificate = incident.attempt.certificate
+            if certificate is not None and not self.has_restarted:
+                service = certificate.plan.actions[0].service
+                self.has_restarted = True
+                self.down.discard(service)
+                run = self.runs[service] = Generation(8, self.now_ms, "1")
+                digest = certificate_digest(certificate.body)
+                self.court.say(ACTUATOR, Acted(digest, 0, OutcomeKind.DONE, run))
+
+
+def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down() -> None:
+    fleet = CrashingFleet()
+    fleet.run(30)
+
+    fleet.down = {CATALOG, PAYMENTS}
+    fleet.run(180)
+
+    council = fleet.court.council
+    first, second = council.incidents.values()
+    assert {it.signal.service for it in first.anomalies} == {CATALOG, PAYMENTS}
+    assert first.status is IncidentStatus.RECOVERED
+    assert [it.helped for it in account_of(first, council).deeds] == [True]
+    assert {second.subject} == fleet.down
+    assert not second.status.is_closed
