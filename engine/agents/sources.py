@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from engine.agents.left_in_peace import is_stopped
 from engine.agents.own_questions import is_kept_again
 from engine.agents.quitting import has_quit_unmissed
+from engine.agents.scope import split_off
 from engine.codec import digest_of
 from engine.council import Council, Incident
 from engine.life import State
@@ -85,11 +86,13 @@ def unsettled(
     """What opened ``incident``, as f+1 agents say, and has shown this one nothing good since."""
     case = council.cases.get(incident.key)
     known = case.sources.items() if case is not None else ()
+    unrelated = split_off(incident, council)
     return tuple(
         source
         for source, voices in known
         if council.says_enough(voices)
         and council.manifest.spec(source.service) is not None
+        and (source.kind is SourceKind.PROMISE or source.service not in unrelated)
         and not is_well_again(window, source, since_ms, now_ms)
     )
 
