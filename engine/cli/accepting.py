@@ -29,6 +29,10 @@ LOOK_EVERY_S = 1.0
 CONNECT_S = 5.0
 
 
+class EngineUnreachable(CommandError):
+    """No engine answers at the address of an invitation."""
+
+
 class _Over(CommandError):
     """The invitation gives nobody a key any more."""
 
@@ -94,22 +98,25 @@ def _another(invitation: Invitation) -> str:
     return f"ask for another one: main.py operator invite {invitation.person}"
 
 
-def certificate_of(invitation: Invitation) -> str:
-    """The certificate of the engine that the invitation is from; nothing is told to any other."""
+def certificate_of(invitation: Invitation, advice: str = "") -> str:
+    """The certificate of the engine that the invitation is from; nothing is told to any other.
+
+    ``advice`` says how to get a new invitation, where that is not by ``operator invite``.
+    """
     if not invitation.fingerprint:
         return ""
     host, _, port = invitation.address.rpartition(":")
     try:
         pem = ssl.get_server_certificate((host.strip("[]"), int(port)), timeout=CONNECT_S)
     except (OSError, ValueError) as error:
-        raise CommandError(
+        raise EngineUnreachable(
             f"{invitation.address}: {said_plainly(error)}; is the engine up at that address, and does a "
             "firewall let you pass?"
         ) from None
     if fingerprint_of(pem) != invitation.fingerprint:
         raise CommandError(
             f"{invitation.address}: whoever answers there has another certificate than the engine that "
-            f"invited you, so nothing was told to him. Paste the line anew, or {_another(invitation)}"
+            f"invited you, so nothing was told to him. Paste the line anew, or {advice or _another(invitation)}"
         )
     return pem
 

@@ -11,23 +11,27 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.asking import LOOK_EVERY_S, Asking
-from engine.cli.order import fleet_order, have_ordered, standing_of, until_next_epoch
+from engine.cli.bus_servers import allow_bus_server
+from engine.cli.order import fleet_order, have_ordered, require_duty, standing_of, until_next_epoch
 from engine.cli.program import PACKAGE
 from engine.cli.way_in import way_in
 from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.operator_requests import LawStanding
+from engine.codec import Malformed
 from engine.paths import RunPaths
 from engine.places.enrolment import await_machine, forget_machine, request_of
-from engine.places.joining import Awaited, Found, Request, read_request, unchecked
+from engine.places.joining import Awaited, Found, Request, is_signed_by, read_request, unchecked
 from engine.signing import Ed25519Signer, Ed25519Verifier
 from engine.stream.invitation import Invitation
-from engine.vocabulary import AuthorId, CommandId, Enrolled, Policy, Post
+from engine.vocabulary import AuthorId, CommandId, Duty, Enrolled, Policy, Post
 
-__all__ = ["add_place"]
+__all__ = ["add_place", "describe_mode"]
 
 HOLDS_MS = 3_600_000
 WITHIN_S = 90.0
-RENAMED_WITHIN_S = 10.0
+RENAMED_WITHIN_S = 30.0
+MAX_ATTEMPTS = 16
+"""Of an order that loses a race with another node's; each lost race takes at most one epoch."""
 
 
 def _say(line: str) -> None:
@@ -46,13 +50,19 @@ async def add_place(paths: RunPaths, args: argparse.Namespace) -> None:
         raise CommandError("this run is of an older release; first: main.py upgrade")
     if name in standing.posts:
         await _take_new(paths, asking, standing, name, args.may)
+        if getattr(args, "bus", False):
+            await allow_bus_server(paths, name)
         return
-    if name in standing.people or name in standing.invited:
-        raise CommandError(f"{name} is a person here: call the machine otherwise", exit_code=2)
+    if name in {*standing.people, *standing.invited, *standing.join_tokens, *standing.agents}:
+        raise CommandError(
+            f"{name} is the name of an operator, an agent or a join token; choose another name",
+            exit_code=2,
+        )
+    require_duty(standing, asking.operator.name, Duty.GOVERN)
     at, fingerprint = await way_in(paths, args.listen, args.at, name, f"main.py place add {name}")
     seed = secrets.token_bytes(32)
     once, until_ms = Ed25519Signer.from_seed(seed), asking.now_ms + HOLDS_MS
-    await_machine(paths, name, Awaited(once.public_key, until_ms))
+    await_machine(paths, name, Awaited(once.public_key, until_ms, asking.operator.name))
     cluster = asking.operator.cluster
     word = Invitation(name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint).word
     _say(f"On {name}, within an hour:\n\n  {PACKAGE} join {shlex.quote(word)}\n")
@@ -61,16 +71,21 @@ async def add_place(paths: RunPaths, args: argparse.Namespace) -> None:
 
     def said(key: bytes = once.public_key) -> Request | None:
         raw = request_of(paths, name)
-        return read_request(raw, key, cluster, verifier, asking.now_ms) if raw else None
+        if not raw or not is_signed_by(raw, key, verifier):
+            return None
+        try:
+            return read_request(raw, key, cluster, verifier, asking.now_ms)
+        except Malformed:
+            return None  # The engine checked it on arrival, so it is only stale.
 
     try:
         request = await _heard(said, until_ms, asking)
         found = _here(request, name)
         _say(f"{name} is there: {_names(found, outside=request.outside)}")
         await _enrol(asking, name, said, request.public_key)
-        await _order_services(
-            asking, name, await _named_apart(paths, asking, name, found), args.may
-        )
+        if getattr(args, "bus", False):
+            await allow_bus_server(paths, name)
+        await _add_services(paths, asking, name, found, args.may)
     finally:
         forget_machine(paths, name)
 
@@ -91,9 +106,13 @@ async def _enrol(
     Raises:
         CommandError: somebody else speaks by the same line, or it is not ordered in time.
     """
-    deadline = time.monotonic() + WITHIN_S
+    deadline, attempts = time.monotonic() + WITHIN_S, 0
     while True:
         standing = await standing_of(asking)
+        if name in standing.posts:
+            if standing.node_keys.get(name, public_key) != public_key:
+                raise CommandError(f"another node has joined as {name}; choose another name")
+            return
         request = said()
         if request is not None and request.public_key != public_key:
             raise CommandError(
@@ -112,11 +131,13 @@ async def _enrol(
             try:
                 ordered = await have_ordered(asking, enrolled, WITHIN_S)
             except CommandError as error:
-                if "hold this key" not in str(error) or time.monotonic() > deadline:
+                # The node signs its claim for one epoch, and other orders may have ended that one.
+                attempts += 1
+                if "hold this key" not in str(error) or attempts > MAX_ATTEMPTS:
                     raise
             else:
                 await until_next_epoch(asking, ordered, _say, WITHIN_S)
-                return
+            deadline = time.monotonic() + WITHIN_S
         if time.monotonic() > deadline:
             raise CommandError(f"{name} has gone again; give the command again")
         await asyncio.sleep(LOOK_EVERY_S)
@@ -131,7 +152,7 @@ def _here(request: Request, name: AuthorId) -> Found:
 
 def _names(found: Found, *, outside: bool) -> str:
     if outside:
-        return "it watches from outside what users get"
+        return "an external monitor; check with main.py doctor that it runs"
     return ", ".join(str(it.name) for it in found.service) or "nothing runs there"
 
 
@@ -152,56 +173,92 @@ async def _take_new(
             f"{name}"
         )
         return
-    await _order_services(asking, name, new, may)
+    await _order_services(asking, standing, name, new, may)
 
 
-async def _named_apart(paths: RunPaths, asking: Asking, name: AuthorId, found: Found) -> Found:
-    """``found``, as the machine calls it once it knows whom the fleet has by now: another may have come first."""
+async def _add_services(
+    paths: RunPaths, asking: Asking, name: AuthorId, found: Found, may: Policy
+) -> None:
+    """Add the services of a joining node to the fleet, while other nodes may add some of the same names."""
+    for attempt in range(MAX_ATTEMPTS + 1):
+        standing, found = await _named_apart(paths, asking, name, found)
+        try:
+            await _order_services(asking, standing, name, found, may)
+        except CommandError as error:
+            if "by now" not in str(error) or attempt == MAX_ATTEMPTS:
+                raise
+            # Another node's order has the name. The node renames its service once that takes effect.
+            standing = await standing_of(asking)
+            if standing.boundary:
+                await until_next_epoch(asking, standing, _say, WITHIN_S)
+        else:
+            return
+
+
+async def _named_apart(
+    paths: RunPaths, asking: Asking, name: AuthorId, found: Found
+) -> tuple[LawStanding, Found]:
+    """Wait until the node has renamed services that other nodes have; return the fleet that was compared too."""
     deadline = time.monotonic() + RENAMED_WITHIN_S
-    while time.monotonic() < deadline:
-        fleet = (await standing_of(asking)).fleet
-        if all(_is_new(fleet, it.name) for it in found.service):
-            break
-        await asyncio.sleep(LOOK_EVERY_S)
+    while True:
         if raw := request_of(paths, name):
             found = _here(unchecked(raw), name)
-    return found
+        standing = await standing_of(asking)
+        if not _on_other_nodes(standing.fleet, name, found) or time.monotonic() > deadline:
+            return standing, found
+        await asyncio.sleep(LOOK_EVERY_S)
 
 
-async def _order_services(asking: Asking, name: AuthorId, found: Found, may: Policy) -> None:
-    standing = await standing_of(asking)
+def _on_other_nodes(fleet: Manifest, name: AuthorId, found: Found) -> list[str]:
+    """Return the services in ``found`` whose names the fleet has on other nodes."""
+    elsewhere = {it.name for it in fleet.service if it.place != name}
+    return [str(it.name) for it in found.service if it.name in elsewhere]
+
+
+async def _order_services(
+    asking: Asking, standing: LawStanding, name: AuthorId, found: Found, may: Policy
+) -> None:
     fleet = standing.fleet
     added = tuple(
         msgspec.structs.replace(it, may={"*": may})
         for it in found.service
         if _is_new(fleet, it.name)
     )
-    if len(added) < len(found.service):
-        others = [str(it.name) for it in found.service if not _is_new(fleet, it.name)]
-        _say(
-            f"elsewhere already, so left out: {', '.join(others)}; on {name}: main.py join --look, then this "
-            "command again"
+    if added:
+        names = {str(it.name) for it in (*fleet.service, *added) if it.place == name}
+        calls = tuple(
+            it for it in found.call if {it.caller, it.callee} <= names and it not in fleet.call
         )
-    if not added:
-        return
-    names = {str(it.name) for it in (*fleet.service, *added)}
-    calls = tuple(
-        it for it in found.call if {it.caller, it.callee} <= names and it not in fleet.call
-    )
-    wanted = msgspec.structs.replace(
-        fleet, service=(*fleet.service, *added), call=(*fleet.call, *calls)
-    )
-    ordered = await have_ordered(asking, fleet_order(standing, wanted), WITHIN_S)
-    after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
-    mode = {
-        Policy.OBSERVE: "it says what it would do, and does nothing",
-        Policy.ASK: "it asks before it does anything",
-        Policy.AUTO: "it repairs alone",
-    }[may]
-    _say(
-        f"{', '.join(str(it.name) for it in added)}: looked after from epoch {after.epoch} on; {mode} "
-        "(main.py trust changes that)"
-    )
+        wanted = msgspec.structs.replace(
+            fleet, service=(*fleet.service, *added), call=(*fleet.call, *calls)
+        )
+        ordered = await have_ordered(asking, fleet_order(standing, wanted), WITHIN_S)
+        after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
+        here = {it.name for it in after.fleet.service if it.place == name}
+        if any(it.name not in here for it in added):
+            raise CommandError(
+                f"another change has replaced the services of {name} by now; repeat: main.py place add {name}"
+            )
+        _say(
+            f"{', '.join(str(it.name) for it in added)}: monitored from now on; "
+            f"{describe_mode(may, fleet)} (main.py trust changes that)"
+        )
+    if others := _on_other_nodes(fleet, name, found):
+        _say(
+            f"left out, because another node has a service of that name: {', '.join(others)}. Run on {name}: "
+            f"main.py join --look; then here: main.py place add {name}"
+        )
+
+
+def describe_mode(mode: Policy, fleet: Manifest) -> str:
+    """Return what the swarm does about a failure of a new service in ``mode``."""
+    if mode is Policy.OBSERVE:
+        return "the swarm reports what it would do, and does nothing"
+    if mode is Policy.ASK:
+        return "each fix needs an approval"
+    if fleet.earns_trust:
+        return "a fix needs an approval until it has helped that service, and then runs unattended"
+    return "fixes run unattended where the policy allows that"
 
 
 def _is_new(fleet: Manifest, name: str) -> bool:

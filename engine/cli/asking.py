@@ -3,6 +3,7 @@
 import asyncio
 import re
 import secrets
+import time
 from collections.abc import Callable, Coroutine
 
 from engine.actuator.answer import read_answer
@@ -17,7 +18,7 @@ from engine.stream.afar import Afar
 from engine.stream.commands import Operator
 from engine.stream.link import NotFound
 from engine.stream.wire import WISH, Command
-from engine.vocabulary import AuthorId, Digest
+from engine.vocabulary import AuthorId, CommandId, Digest, Operation
 
 __all__ = ["LOOK_EVERY_S", "SAY_AGAIN_S", "Asking", "run_errand"]
 
@@ -54,6 +55,22 @@ class Asking:
     def wished(self) -> tuple[Digest, AuthorId, int]:
         """What every wish begins with."""
         return self.operator.cluster, self.operator.name, self.now_ms
+
+    def sign(self, make: Callable[[CommandId], Operation]) -> Command:
+        """Return the signed command for what ``make`` returns.
+
+        A command's id is the millisecond in which it was signed. Commands that run at once on the
+        engine's host share one key, so each holds a lock until its millisecond has passed.
+        """
+        if isinstance(self._where, Afar):
+            return self.operator.order(make, self.now_ms)
+        import fcntl  # Windows has none, and no engine either.
+
+        with self._where.operator_key.open("rb") as key:
+            fcntl.flock(key, fcntl.LOCK_EX)
+            command = self.operator.order(make, self.now_ms)
+            time.sleep(0.002)
+        return command
 
     async def ask(self, wish: Wish) -> str:
         """What the engine answers.

@@ -9,6 +9,7 @@ import importlib.metadata
 import importlib.util
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -19,6 +20,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
+from urllib.parse import unquote, urlsplit
 
 from engine.cli import CommandError
 from engine.cli.program import INSTALLED, PACKAGE
@@ -69,6 +71,21 @@ def installing(extras: Iterable[str] = ()) -> str:
     if importlib.util.find_spec("pip") is None:
         return f"uv pip install --python {python} {wanted}"
     return f"{python} -m pip install {wanted}"
+
+
+def install_elsewhere() -> str:
+    """Return how to install this copy of the program on another machine."""
+    ours = _distribution() if INSTALLED else None
+    if ours is None:
+        return "install it from the same source as here (docs/install.md)"
+    origin = _origin(ours)
+    if origin.startswith((" @ file:", " @ git+file:")):
+        source = unquote(urlsplit(json.loads(ours.read_text("direct_url.json") or "")["url"]).path)
+        name = shlex.quote(f"./{Path(source).name}")
+        return f"copy {source} there, then: uv tool install {name}"
+    # The line is sent to another person: leave a password or token in the address out.
+    origin = re.sub(r"(https?://)[^/@]*@", r"\1", origin)
+    return f"uv tool install {shlex.quote(ours.name + (origin or f'=={ours.version}'))}"
 
 
 def _distribution() -> importlib.metadata.Distribution | None:

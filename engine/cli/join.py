@@ -5,16 +5,20 @@ import os
 import sys
 from pathlib import Path
 
+from engine.bounded_files import text_in
 from engine.cli import CommandError
 from engine.cli.connect import add_where
 from engine.cli.part import run_part
+from engine.cli.pause import seconds_in
 from engine.codec import Malformed
 from engine.paths import RunPaths
 from engine.places.folders import places_here
-from engine.places.membership import Papers
+from engine.places.join_token_text import is_token
+from engine.places.membership import BUS_NEEDS_PERMISSION, Papers
 from engine.process.instance_lock import is_taken
+from engine.process.logging_setup import log_plain_text
 from engine.service.agent_replacement import MAIN
-from engine.stream.invitation import address_of
+from engine.stream.invitation import MAX_LENGTH, address_of
 
 __all__ = ["add_arguments", "run"]
 
@@ -25,7 +29,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "word",
         nargs="*",
         metavar="WORD",
-        help="as main.py place add has printed it; without it this machine goes on as the place that it is",
+        help="the line from main.py place add, or a token from main.py place token create; without it, run the node that has joined",
+    )
+    parser.add_argument(
+        "--token-file",
+        type=Path,
+        metavar="FILE",
+        help="read the token from FILE, which keeps it out of the process list",
+    )
+    parser.add_argument(
+        "--name", help="set the name of a node that joins with a token (default: the host name)"
+    )
+    parser.add_argument(
+        "--timeout",
+        type=seconds_in,
+        default="10m",
+        metavar="TIME",
+        help="stop retrying after this time (default 10m)",
     )
     parser.add_argument(
         "--look", action="store_true", help="look again what runs here, and tell the swarm"
@@ -38,7 +58,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--bus",
         type=_server_address,
         metavar="HOST:PORT",
-        help="have a server of the bus here too, which the other machines reach there and at the next port",
+        help="have a server of the bus here too, which the other machines reach there and at the next port; an operator must allow it (main.py place bus)",
     )
     parser.add_argument(
         "--at",
@@ -96,33 +116,57 @@ def run(args: argparse.Namespace) -> int:
         CommandError: the word is none, the engine does not answer, or nothing runs here.
     """
     try:
-        if (args.at or args.bus) and not args.word and _noted(_only_place(), args):
+        word = _word(args)
+        if (args.at or args.bus) and not word and _noted(_only_place(), args):
             return 0
-        if not (args.word or args.look or args.keep or args.outside):
+        if not (word or args.look or args.keep or args.outside) and _only_place().has_joined:
             return _be(_only_place())
         from engine.cli import (
             joining,
         )  # With all that looks around: a place that only runs is small.
 
-        word = " ".join(args.word)
         papers = joining.become_place(word, args) if word else _only_place()
         if not word and (args.look or args.outside):
             joining.look_again(papers, args)
             if not args.outside:
                 return 0
+        elif not papers.has_joined:
+            joining.finish_joining(papers, args)
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.keep:
         from engine.cli import keep_by_systemd
         from engine.cli.questions import Questions
 
-        return keep_by_systemd.keep_place(papers.paths.root, Questions(take_defaults=args.yes))
+        questions = Questions(take_defaults=args.yes or is_token(word))
+        return keep_by_systemd.keep_place(papers.paths.root, questions)
+    if is_taken(papers.paths.actuator):
+        print("the node is already running", flush=True)
+        return 0
     if not args.no_start:
         # Ourselves again, without all that is not needed any more.
         argv = [sys.executable, str(MAIN), "join"]
         os.execv(argv[0], argv)  # noqa: S606
-    print("be that place with: main.py join", flush=True)
+    print("start the node with: main.py join", flush=True)
     return 0
+
+
+def _word(args: argparse.Namespace) -> str:
+    """Return the line or token that was given; empty if there is none."""
+    if args.token_file is None:
+        word = " ".join(args.word)
+    elif args.word:
+        raise Malformed("give the token as an argument or with --token-file, not both")
+    else:
+        try:
+            word = text_in(args.token_file, 4 * MAX_LENGTH, "put only the token into it").strip()
+        except OSError as error:
+            raise Malformed(f"--token-file: {args.token_file}: {error.strerror}") from None
+        if not word:
+            raise Malformed(f"--token-file: {args.token_file} is empty; put the token into it")
+    if args.name is not None and not word:
+        raise Malformed("--name needs a token; a node that has joined keeps its name")
+    return word
 
 
 def _noted(papers: Papers, args: argparse.Namespace) -> bool:
@@ -131,6 +175,7 @@ def _noted(papers: Papers, args: argparse.Namespace) -> bool:
         papers.find_engine(args.at)
     if args.bus:
         papers.serve(args.bus)
+        print(BUS_NEEDS_PERMISSION.format(papers.known.person), flush=True)
     if args.look or args.keep or args.outside or not is_taken(papers.paths.actuator):
         return False
     print("noted: the place that runs here goes by it within a minute", flush=True)
@@ -140,6 +185,8 @@ def _noted(papers: Papers, args: argparse.Namespace) -> bool:
 def _be(papers: Papers) -> int:
     from engine.places.outside_watcher import outpost_at, run_outpost
 
+    if "JOURNAL_STREAM" not in os.environ:  # Under systemd, programs read the lines.
+        log_plain_text()
     watching = outpost_at(papers.paths)
     if watching is not None:
         print(f"watching {watching.url} from outside; Ctrl-C ends it", flush=True)

@@ -2,58 +2,83 @@
 
 import argparse
 import asyncio
-import time
-from pathlib import Path
+import socket
 from urllib.parse import urlsplit
 
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.accepting import certificate_of
-from engine.cli.asking import LOOK_EVERY_S, run_errand
+from engine.cli.asking import run_errand
 from engine.cli.connect import add_to, where_of
 from engine.cli.edited_settings import check, put
+from engine.cli.join_client import DEFAULT_TIMEOUT_S, Credential, JoinClient, what_runs
 from engine.cli.questions import Questions
-from engine.clock import SystemClock
 from engine.codec import Malformed
 from engine.outside.telling import names_anybody, read_ways
 from engine.paths import RunPaths
 from engine.places.folders import place_folder
+from engine.places.join_token_text import is_token, node_name_of, read_token
 from engine.places.joining import Found, Welcome
-from engine.places.membership import Papers
+from engine.places.membership import BUS_NEEDS_PERMISSION, Papers
 from engine.places.names import told_apart
 from engine.places.outside_watcher import Watching, check_watching, watch_there
-from engine.settings import read_settings, with_bindings
-from engine.signing import Ed25519Signer
 from engine.stream.access import is_loopback
-from engine.stream.afar import NotAdmitted
-from engine.stream.invitation import Invitation, read_invitation
-from engine.stream.link import NotFound
-from engine.stream.remembered import Known, is_name
+from engine.stream.invitation import read_invitation
+from engine.stream.remembered import NO_NAME, Known, is_name
+from engine.vocabulary import AuthorId
 
-__all__ = ["become_place", "look_again"]
-
-TELL_EVERY_S = 30.0
+__all__ = ["become_place", "finish_joining", "look_again", "what_runs"]
 
 
 def become_place(word: str, args: argparse.Namespace) -> Papers:
-    """Have this machine ordered in as the place that ``word`` is for.
+    """Join this machine as a node, with the one-time line or the token in ``word``.
 
     Raises:
         CommandError: the engine does not answer or does not know the word, or nothing runs here.
         Malformed: it is no such word.
     """
-    if args.outside:
-        _check_outside(args)
-    invitation = read_invitation(word, "main.py place add")
-    papers, once = _begun(invitation, args), Ed25519Signer.from_seed(invitation.seed)
-    run_errand(lambda: _join(papers, once, args))
+    timeout_s = getattr(args, "timeout", DEFAULT_TIMEOUT_S)
+    name = getattr(args, "name", None)
+    if is_token(word):
+        if args.outside:
+            raise Malformed(
+                "a token cannot add an external monitor; on the engine's host: main.py place add NAME"
+            )
+        invitation = read_token(word)
+        args = argparse.Namespace(**{**vars(args), "yes": True})
+    else:
+        if args.outside:
+            _check_outside(args)
+        invitation = read_invitation(word, "main.py place add")
+        if name not in (None, invitation.person):
+            raise Malformed(f"this line is for the node {invitation.person}; leave --name out")
+        name = invitation.person
+    credential = Credential(invitation, is_token=is_token(word))
+    papers = _begun(credential, name, timeout_s)
+    if args.bus:
+        papers.serve(args.bus)
+    client = JoinClient(papers, credential, timeout_s, outside=args.outside)
+    run_errand(lambda: _join(papers, client, args))
     return papers
+
+
+def finish_joining(papers: Papers, args: argparse.Namespace) -> None:
+    """Fetch the files that an interrupted ``join`` did not receive.
+
+    Raises:
+        CommandError: the engine does not answer, or has not enrolled this node.
+    """
+    if not papers.paths.settings.exists():
+        raise CommandError(
+            "this node has not finished joining; repeat the join command with its line or token"
+        )
+    client = JoinClient(papers, None, args.timeout)
+    run_errand(lambda: client.until_joined(what_runs(papers.paths.settings, papers.known.person)))
 
 
 def _check_outside(args: argparse.Namespace) -> None:
     """Reject options with which the external monitor would not start, before it is enrolled."""
-    config: Path | None = args.config
+    config = args.config
     if config is None:
         raise CommandError(
             "who is told from here? write [tell] or [handover] into a file, and name it: --config outside.toml "
@@ -73,52 +98,47 @@ def look_again(papers: Papers, args: argparse.Namespace) -> None:
     """
     if args.outside:
         _check_outside(args)
-    run_errand(lambda: _join(papers, None, args))
+    client = JoinClient(
+        papers, None, getattr(args, "timeout", DEFAULT_TIMEOUT_S), outside=args.outside
+    )
+    run_errand(lambda: _join(papers, client, args))
 
 
 def _say(*lines: str) -> None:
     print(*lines, sep="\n", flush=True)
 
 
-def _begun(invitation: Invitation, args: argparse.Namespace) -> Papers:
-    """The papers of the place that ``invitation`` is for, with keys of its own."""
-    name = invitation.engine if is_name(invitation.engine) else "engine"
-    papers = Papers(RunPaths(place_folder(name)))
-    known = Known(invitation.url, invitation.person, invitation.cluster, certificate_of(invitation))
-    if papers.is_there() and papers.known.cluster != known.cluster:
+def _begun(credential: Credential, node: str | None, timeout_s: float) -> Papers:
+    """Return the files of this node, with keys of its own; ``node`` is its name where one is given."""
+    invitation = credential.invitation
+    swarm = invitation.engine if is_name(invitation.engine) else "engine"
+    papers = Papers(RunPaths(place_folder(swarm)))
+    before = papers.known if papers.is_there() else None
+    if before is not None and before.cluster != invitation.cluster:
         raise Malformed(
-            f"this machine is a place of another swarm called {name}; first, if that has gone: main.py leave {name}"
+            f"this machine is a place of another swarm called {swarm}; first, if that has gone: main.py leave {swarm}"
         )
-    papers.begin(known)
-    if args.bus:
-        papers.serve(args.bus)
+    if before is not None and papers.has_joined and node not in (None, before.person):
+        raise Malformed(
+            f"this host has joined as {before.person}. To join as {node}, first run: main.py leave {swarm}"
+        )
+    if node is None:
+        # The host name may have changed since the key was sent.
+        node = before.person if before is not None else node_name_of(socket.gethostname())
+    if not is_name(node):
+        raise Malformed(f"--name: {node!r} is not a name: {NO_NAME}")
+    certificate = credential.certificate(timeout_s)
+    papers.begin(Known(invitation.url, AuthorId(node), invitation.cluster, certificate))
     return papers
 
 
-async def _join(papers: Papers, once: Ed25519Signer | None, args: argparse.Namespace) -> None:
+async def _join(papers: Papers, client: JoinClient, args: argparse.Namespace) -> None:
     known = papers.known
-    welcome = await _asked(papers, once, Found(), outside=args.outside)
+    welcome = await client.ask(Found())
     found = Found() if args.outside else await _found_here(papers, welcome, args)
-    told_s, began_s = 0.0, time.monotonic()
-    while True:
-        welcome = await _asked(papers, once, found, outside=args.outside)
-        if found.service and papers.follow_names(welcome):
-            found = what_runs(papers.paths.settings, known.person)  # Another one came first.
-            continue
-        if welcome.enrolled and welcome.far.servers:
-            break
-        now_s = time.monotonic()
-        if not welcome.enrolled and now_s - told_s > TELL_EVERY_S:
-            told_s = now_s
-            _say(
-                f"{known.person} waits for the word of an operator there: main.py place add {known.person}"
-            )
-        if welcome.enrolled and now_s - began_s > TELL_EVERY_S:
-            raise CommandError(
-                f"{known.url}: the bus of that swarm is not open; see the engine's log"
-            )
-        await asyncio.sleep(4 * LOOK_EVERY_S)
-    papers.take(welcome)
+    welcome, found = await client.until_joined(found)
+    if papers.serves and f"wss://{papers.serves}" not in welcome.far.urls:
+        _say(BUS_NEEDS_PERMISSION.format(known.person))
     if args.outside:
         _watch_outside(papers, welcome, args)
         return
@@ -146,30 +166,6 @@ def _watch_outside(papers: Papers, welcome: Welcome, args: argparse.Namespace) -
     check_watching(watching)
     watch_there(papers.paths, watching)
     _say(f"this machine is {papers.known.person}; it watches {url} as customers do")
-
-
-async def _asked(
-    papers: Papers, once: Ed25519Signer | None, found: Found, *, outside: bool
-) -> Welcome:
-    """What the engine says: to this place's own key, or to the one-time one while that does not count."""
-    now_ms = SystemClock().unix_ms()
-    try:
-        return await papers.ask(found, now_ms, outside=outside)
-    except NotAdmitted:
-        if once is None:
-            raise CommandError(
-                "the swarm does not know this machine, or no more; on the engine's machine: main.py place add "
-                f"{papers.known.person}"
-            ) from None
-    try:
-        return await papers.ask(found, now_ms, once, outside=outside)
-    except NotAdmitted:
-        raise CommandError(
-            f"this line was used, or is over; for another one, on the engine's machine: main.py place add "
-            f"{papers.known.person}"
-        ) from None
-    except NotFound as error:
-        raise CommandError(str(error)) from None
 
 
 # --- what runs here ---------------------------------------------------------------------------------
@@ -202,16 +198,3 @@ async def _found_here(papers: Papers, welcome: Welcome, args: argparse.Namespace
         check(text, file)
         put(file, text)
     return what_runs(file, name)
-
-
-def what_runs(file: Path, place: str) -> Found:
-    """What ``file`` says that runs at ``place``.
-
-    Raises:
-        Malformed: it is wrong.
-    """
-    settings, manifest, _ = read_settings(file)
-    manifest = with_bindings(manifest, settings)
-    services = tuple(msgspec.structs.replace(it, place=place, may={}) for it in manifest.service)
-    names = {str(it.name) for it in services}
-    return Found(services, tuple(it for it in manifest.call if {it.caller, it.callee} <= names))

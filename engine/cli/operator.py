@@ -13,8 +13,10 @@ from datetime import datetime
 from engine.cli import CommandError
 from engine.cli.accepting import accept, forget
 from engine.cli.asking import Asking, run_errand
+from engine.cli.extras import install_elsewhere
 from engine.cli.order import have_ordered, standing_of, until_next_epoch
 from engine.cli.program import PACKAGE
+from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
 from engine.cli.way_in import way_in
 from engine.cli.which_engine import add_which_engine, engine_named
 from engine.cluster.constitution import claimed_from_afar
@@ -49,8 +51,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--duty",
         type=Duty,
         choices=list(Duty),
-        default=Duty.GOVERN,
-        help="answer: acknowledge and note; respond: approve, undo and freeze too; govern (default): all",
+        default=Duty.RESPOND,
+        help="answer: acknowledge and note; respond (default): approve, undo and freeze too; govern: all, including invitations",
     )
     invite.add_argument(
         "--listen",
@@ -77,7 +79,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_which_engine(
         actions.add_parser("list", help="who may order what, who is invited, and whom you command")
     )
-    dismiss = actions.add_parser("dismiss", help="take somebody's key or invitation back")
+    dismiss = actions.add_parser(
+        "dismiss",
+        help="revoke an operator's key with their open invitations and join tokens, or an invitation",
+    )
     dismiss.add_argument("name")
     add_which_engine(dismiss)
     forget = actions.add_parser(
@@ -102,7 +107,7 @@ def run(args: argparse.Namespace) -> int:
             run_errand(lambda: _list(where))
         case "dismiss":
             where = engine_named(args)
-            run_errand(lambda: _dismiss(Asking(where), AuthorId(args.name)))
+            run_errand(lambda: revoke_operator(Asking(where), AuthorId(args.name)))
         case _:
             if not is_name(args.name):
                 raise CommandError(f"{args.name!r} is no name: {NO_NAME}", exit_code=2)
@@ -149,10 +154,7 @@ async def _invite(where: RunPaths | Afar, args: argparse.Namespace) -> None:
     )
     _say(f"To be run on {name}'s machine, until {_clock(until_ms)}:")
     _say(f"\n  {PACKAGE} operator accept {shlex.quote(invitation.word)}\n")
-    _say(
-        f"Where {PACKAGE} is not installed there, this brings it, with the address of its repository: "
-        "uv tool install git+ADDRESS"
-    )
+    _say(f"If {PACKAGE} is not installed there: {install_elsewhere()}")
     _say(f"From then on {name} may {MAY[duty]}.")
     _say(f"It works once, for whoever has it first: send it where only {name} reads it.")
 
@@ -165,16 +167,6 @@ class _OneTime:
         self.signer = Ed25519Signer.from_seed(self.seed)
 
 
-async def _dismiss(asking: Asking, name: AuthorId) -> None:
-    standing = await standing_of(asking)
-    if name not in {*standing.people, *standing.invited}:
-        known = ", ".join([*standing.people, *standing.invited])
-        raise CommandError(f"nobody is called {name!r} here; there are {known}", exit_code=2)
-    ordered = await have_ordered(asking, lambda command: Dismissed(command, name), WITHIN_S)
-    await until_next_epoch(asking, ordered, _say, WITHIN_S)
-    _say(f"{name}: what that key signs is refused from now on, and its screens are closed")
-
-
 async def _list(where: RunPaths | Afar) -> None:
     asking = Asking(where)
     _say("\n".join(in_words(await standing_of(asking), asking.operator.name)))
@@ -185,9 +177,12 @@ async def _list(where: RunPaths | Afar) -> None:
 def in_words(standing: LawStanding, me: AuthorId) -> Iterator[str]:
     """Who may order what, and who is invited."""
     for name, duty in sorted(standing.people.items()):
-        yield f"{name:<16} {duty:<8} {MAY[duty]}{' (you)' if name == me else ''}"
+        by = f"; invited by {standing.issuers[name]}" if name in standing.issuers else ""
+        yield f"{name:<16} {duty:<8} {MAY[duty]}{by}{' (you)' if name == me else ''}"
     for name, until_ms in sorted(standing.invited.items()):
-        yield f"{name:<16} invited until {_clock(until_ms)}"
+        yield f"{name:<16} invited until {_clock(until_ms)} by {standing.issuers.get(name, UNRECORDED)}"
+    for name, token in sorted(standing.join_tokens.items()):
+        yield f"{name:<16} join token for nodes, until {local_time(token.until_ms)}, by {standing.issuers[name]}"
 
 
 def _clock(unix_ms: int) -> str:

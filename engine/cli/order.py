@@ -21,12 +21,17 @@ __all__ = [
     "Make",
     "fleet_order",
     "have_ordered",
+    "is_postponed",
     "require_duty",
     "standing_of",
     "until_next_epoch",
 ]
 
 TELL_EVERY_S = 2.0
+MAX_POSTPONEMENTS = 8
+"""Times that an order's timeout starts again because other orders have filled the epoch."""
+_POSTPONED = (AGAIN, "wait for the next epoch", "of another cluster or epoch")
+"""Parts of objections that do not apply in a later epoch."""
 Make = Callable[[CommandId], Operation]
 """The operation, under the id that it gets."""
 
@@ -63,6 +68,11 @@ def require_duty(standing: LawStanding, operator: AuthorId, takes: Duty | None) 
         )
 
 
+def is_postponed(objection: str) -> bool:
+    """Check whether an order that got ``objection`` can succeed in a later epoch."""
+    return any(it in objection for it in _POSTPONED)
+
+
 async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStanding:
     """Have an operation in the log, and how things stand there.
 
@@ -73,11 +83,15 @@ async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStandi
     # From afar, only the engine's answer says which epoch to sign for.
     require_duty(await standing_of(asking), asking.operator.name, duty_of(make(CommandId(""))))
     deadline, said, commands = time.monotonic() + within_s, -SAY_AGAIN_S, list[str]()
+    full_epochs: set[int | None] = set()
     while True:
         for name in tuple(commands):
             standing = await standing_of(asking, name)
-            if standing.answered and AGAIN in standing.objection:
+            if standing.answered and is_postponed(standing.objection):
                 commands.remove(name)  # Signed anew, it counts in the epoch that is about to begin.
+                full_epochs.add(standing.ordered_in)
+                if len(full_epochs) <= MAX_POSTPONEMENTS:
+                    deadline = time.monotonic() + within_s
             elif standing.answered and standing.objection:
                 raise CommandError(f"the council does not count it: {standing.objection}")
             elif standing.answered:
@@ -87,7 +101,7 @@ async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStandi
         if time.monotonic() - said >= SAY_AGAIN_S:
             # Signed anew each time: an epoch may have begun meanwhile.
             said = time.monotonic()
-            command = asking.operator.order(make, asking.now_ms)
+            command = asking.sign(make)
             try:
                 await asking.ask(OrderGiven(*asking.wished(), command.payload))
             except CommandError as error:
@@ -104,18 +118,21 @@ async def until_next_epoch(
     """Wait until what was ``ordered`` counts.
 
     Raises:
-        CommandError: the epoch did not end in time; the order takes its course all the same.
+        CommandError: the ledger did not grow for ``within_s``; the order takes its course all the same.
     """
     # An epoch that is nearly full may end before anybody looks whether the order is in the log.
     before = ordered.epoch if ordered.ordered_in is None else ordered.ordered_in
-    deadline, told = time.monotonic() + within_s, time.monotonic()
+    started = time.monotonic()
+    deadline, executed, told = started + within_s, ordered.executed, False
     while (now := await standing_of(asking)).epoch <= before:
+        if executed < now.executed <= now.boundary:
+            deadline, executed = time.monotonic() + within_s, now.executed
         if time.monotonic() >= deadline:
             raise CommandError(
                 f"it is ordered and counts after entry {now.boundary}; the log is at {now.executed}"
             )
-        if time.monotonic() - told >= TELL_EVERY_S:
-            told = time.monotonic()
-            tell(f"epoch {now.epoch} is at entry {now.executed} of {now.boundary}")
+        if not told and time.monotonic() - started >= TELL_EVERY_S:
+            told = True
+            tell("the change is recorded; waiting for the agents to apply it")
         await asyncio.sleep(LOOK_EVERY_S)
     return now

@@ -8,7 +8,8 @@ not leaves a successor that waits, and the same command goes on from there.
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 import msgspec
 
@@ -25,10 +26,14 @@ from engine.paths import RunPaths
 from engine.stream.commands import fingerprint
 from engine.vocabulary import AgentId
 
-__all__ = ["WITHIN_S", "Replacement", "replace_agent"]
+__all__ = ["WITHIN_S", "Replacement", "Watch", "replace_agent"]
 
 WITHIN_S = 90.0
 """Filling an epoch up takes some 130 to 190 batches: seconds on a quiet machine."""
+LONGEST_WAIT_S = 1_800.0
+"""Progress extends the wait for one agent up to this time."""
+CPU_STEP_S = 5
+"""CPU seconds that count as progress. An idle agent uses less within ``WITHIN_S``."""
 
 
 def replace_agent(paths: RunPaths, agent: AgentId, within_s: float) -> int:
@@ -41,6 +46,17 @@ def replace_agent(paths: RunPaths, agent: AgentId, within_s: float) -> int:
     return 0
 
 
+class Watch(NamedTuple):
+    """How a replacement follows a successor that may need minutes to replay the ledger."""
+
+    cpu_s: Callable[[int], int]
+    """Returns the CPU seconds that the successor of this generation has used."""
+    advice: str
+    """Where its log is, and how to continue after a timeout."""
+    on_key_change: Callable[[], Awaitable[None]]
+    """Called once its key is in effect, which may be long before it is healthy."""
+
+
 class Replacement:
     """One replacement, as its operator sees it."""
 
@@ -50,10 +66,12 @@ class Replacement:
         agent: AgentId,
         tell: Callable[[str], None],
         start: Callable[[], int] | None = None,
+        watch: Watch | None = None,
     ) -> None:
         """Replace ``agent``; each step that is reached is told in a line.
 
         ``start`` has its successor started on another machine than the engine's, and says which one it is.
+        With ``watch``, the timeout starts again whenever the replacement makes progress.
 
         Raises:
             Malformed: the genesis cannot be read.
@@ -64,7 +82,10 @@ class Replacement:
         self._tell = tell
         self._start = start
         self._asking = Asking(paths)
-        self._started = time.monotonic()
+        self._watch = watch
+        self._started = self._progressed = time.monotonic()
+        self._within_s = WITHIN_S
+        self._generation = self._cpu_s = self._executed = 0
 
     async def carry_out(self, within_s: float) -> Standing:
         """Do it; returns how the swarm stands afterwards.
@@ -73,14 +94,14 @@ class Replacement:
             CommandError: it was refused, or did not come to its end in time; says in which state
                 it is and what to do.
         """
-        deadline = self._started + within_s
-        generation = await self._start_successor()
-        claimed = await self._claim(generation, deadline)
+        self._within_s = within_s
+        generation = self._generation = await self._start_successor()
+        claimed = await self._claim(generation)
         before = await self._standing()
         if before.public_key != claimed.public_key:
             self._tell(f"successor {generation} has made its key {fingerprint(claimed.public_key)}")
-            await self._order(claimed, deadline)
-        after = await self._until_in_office(claimed, deadline)
+            await self._order(claimed)
+        after = await self._until_in_office(claimed)
         self._tell(
             f"{self._agent} is back with a new key from epoch {after.epoch} on; "
             f"fault budget {after.fault_budget}, convicted: {', '.join(after.convicted) or 'nobody'} "
@@ -96,7 +117,7 @@ class Replacement:
         answer = await self._asking.ask(SuccessorWanted(*self._asking.wished(), self._agent))
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
 
-    async def _claim(self, generation: int, deadline: float) -> Claimed:
+    async def _claim(self, generation: int) -> Claimed:
         """What the successor claims in the epoch that is now."""
         while True:
             standing = await self._standing()
@@ -105,10 +126,10 @@ class Replacement:
                 return found
             if found is not None and found.public_key == standing.public_key:
                 return found
-            self._check_time(deadline, "its successor has not made its key; see its log in agents/")
+            self._check_time(standing, "its successor has not made its key")
             await asyncio.sleep(LOOK_EVERY_S)
 
-    async def _order(self, claimed: Claimed, deadline: float) -> None:
+    async def _order(self, claimed: Claimed) -> None:
         """Have the order in the log, or the reason why it does not count there."""
         said = -SAY_AGAIN_S
         while True:
@@ -127,10 +148,10 @@ class Replacement:
                     self._agent, claimed.public_key, claimed.signature, self._asking.now_ms
                 )
                 await self._asking.ask(OrderGiven(*self._asking.wished(), command.payload))
-            self._check_time(deadline, "the order is not in the log yet; is there a quorum?")
+            self._check_time(standing, "the order is not in the log yet; is there a quorum?")
             await asyncio.sleep(LOOK_EVERY_S)
 
-    async def _until_in_office(self, claimed: Claimed, deadline: float) -> Standing:
+    async def _until_in_office(self, claimed: Claimed) -> Standing:
         told = False
         while True:
             standing = await self._standing()
@@ -138,13 +159,16 @@ class Replacement:
                 if not told:
                     self._tell(f"epoch {standing.epoch} begins; its successor takes its place")
                     told = True
+                    if self._watch is not None:
+                        await self._watch.on_key_change()
+                        self._progressed = time.monotonic()
                 if standing.ready:
                     return standing
             self._check_time(
-                deadline,
+                standing,
                 "it is ordered and takes its course: look again with the same command"
                 if not told
-                else "its key counts, and its process is not well yet; see its log in agents/",
+                else "its key counts, and its process is not well yet",
             )
             await asyncio.sleep(LOOK_EVERY_S)
 
@@ -152,7 +176,22 @@ class Replacement:
         answer = await self._asking.ask(StandingWanted(*self._asking.wished(), self._agent))
         return msgspec.json.decode(answer, type=Standing)
 
-    @staticmethod
-    def _check_time(deadline: float, state: str) -> None:
-        if time.monotonic() >= deadline:
-            raise CommandError(f"not replaced in time: {state}")
+    def _check_time(self, standing: Standing, state: str) -> None:
+        now = time.monotonic()
+        if self._has_progressed(standing) and now < self._started + LONGEST_WAIT_S:
+            self._progressed = now
+        if now >= self._progressed + self._within_s:
+            advice = self._watch.advice if self._watch is not None else "see its log in agents/"
+            raise CommandError(f"not replaced in time: {state}; {advice}")
+
+    def _has_progressed(self, standing: Standing) -> bool:
+        """Check whether the successor has computed, or the epoch has come closer to its end."""
+        if self._watch is None:
+            return False
+        # Only a new maximum counts: a process that keeps crashing starts from zero each time.
+        if (cpu_s := self._watch.cpu_s(self._generation)) >= self._cpu_s + CPU_STEP_S:
+            self._cpu_s = cpu_s
+            self._tell(f"{self._agent} is still starting ({cpu_s} s of CPU time so far)")
+            return True
+        executed, self._executed = self._executed, standing.executed
+        return bool(standing.pending_key) and standing.executed > executed

@@ -6,14 +6,16 @@ from functools import partial
 from engine.cli import CommandError
 from engine.cli.asking import Asking
 from engine.cli.order import have_ordered, standing_of, until_next_epoch
-from engine.cli.replace import WITHIN_S, Replacement
+from engine.cli.replace import WITHIN_S, Replacement, Watch
 from engine.cluster.agent_generations import claimants
 from engine.cluster.constitution import claimed_from_afar
 from engine.cluster.operator_requests import LawStanding
 from engine.paths import RunPaths
 from engine.places.engine_reporter import ENGINE, own_key
-from engine.places.enrolment import host_at, hosted_at
+from engine.places.enrolment import host_at, hosted_at, reported_cpu_s
 from engine.places.spreading import HERE, spread
+from engine.process.cpu_time import cpu_seconds
+from engine.process.supervisor import read_states
 from engine.vocabulary import AgentId, AuthorId, CommandId, Enrolled, Moved, Post
 
 __all__ = ["move_agents", "spread_agents"]
@@ -48,16 +50,38 @@ async def move_agents(paths: RunPaths, moves: Mapping[AgentId, str]) -> None:
         _say(f"{agent} moves to {place or ENGINE}")
         standing = await standing_of(asking)
         start = partial(_start, paths, standing, agent, place) if place else None
-        await Replacement(paths, agent, _say, start).carry_out(WITHIN_S)
-        for host, at in standing.posts.items():
-            hosted = hosted_at(paths, host)
-            if at != place and agent in hosted:
-                host_at(paths, host, _without(hosted, agent))
-        if standing.agents.get(agent, HERE) == place:
-            continue  # A command that was cut off had not said that it had moved.
-        moved = partial(Moved, name=AuthorId(agent), place=place)
-        ordered = await have_ordered(asking, moved, WITHIN_S)
-        await until_next_epoch(asking, ordered, _say, WITHIN_S)
+        record = partial(_record_move, paths, asking, standing, agent, place)
+        where = f"on {place}" if place else "on this host"
+        advice = (
+            f"see agents/{agent}*.err in the data directory {where}. The agent keeps starting by itself; "
+            "repeat this command to continue"
+        )
+        watch = Watch(partial(_cpu_s, paths, agent, place), advice, record)
+        await Replacement(paths, agent, _say, start, watch).carry_out(WITHIN_S)
+
+
+async def _record_move(
+    paths: RunPaths, asking: Asking, standing: LawStanding, agent: AgentId, place: str
+) -> None:
+    """Stop the agent's former process, and record in the ledger where the agent runs now."""
+    for host, at in standing.posts.items():
+        hosted = hosted_at(paths, host)
+        if at != place and agent in hosted:
+            host_at(paths, host, _without(hosted, agent))
+    if standing.agents.get(agent, HERE) == place:
+        return  # A command that was cut off had not said that it had moved.
+    moved = partial(Moved, name=AuthorId(agent), place=place)
+    ordered = await have_ordered(asking, moved, WITHIN_S)
+    await until_next_epoch(asking, ordered, _say, WITHIN_S)
+
+
+def _cpu_s(paths: RunPaths, agent: AgentId, place: str, generation: int) -> int:
+    """Return the CPU seconds that the successor of ``agent`` has used."""
+    if place:
+        return reported_cpu_s(paths, agent, generation)
+    states = read_states(paths.processes)
+    state = states.get(f"{agent}.next") or states.get(agent)
+    return cpu_seconds(state.pid) if state is not None else 0
 
 
 def _say(line: str) -> None:

@@ -11,6 +11,7 @@ import msgspec
 from engine.cluster.fleet_manifest import Manifest
 from engine.cluster.genesis import Genesis
 from engine.cluster.policy import Rules
+from engine.cluster.policy_in_force import JoinToken
 from engine.codec import Malformed, decode, encode
 from engine.signing import Domain, Signer, Verifier
 from engine.vocabulary import AgentId, AuthorId, CommandId, Digest, Duty, ServiceName, Signed
@@ -144,6 +145,11 @@ class LawStanding(msgspec.Struct, frozen=True):
     """By hands and watchers, at which place they stand."""
     agents: dict[AgentId, str] = {}
     """By agent, the same; empty for the engine's own machine."""
+    issuers: dict[AuthorId, AuthorId] = {}
+    """By holder of a key, the operator or join token that issued the key, where the ledger records that."""
+    join_tokens: dict[AuthorId, JoinToken] = {}
+    node_keys: dict[AuthorId, bytes] = {}
+    """The public key of each node that can act."""
 
 
 class PolicyStanding(msgspec.Struct, frozen=True):

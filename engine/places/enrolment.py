@@ -18,28 +18,44 @@ from engine.bus.far import Far, Server, far_of
 from engine.bus.nkey import checked_bus_key
 from engine.clock import Clock
 from engine.cluster.constitution import amendments_of
+from engine.cluster.fleet_manifest import Manifest
+from engine.cluster.join_tokens import name_key, names_in_use
 from engine.codec import Malformed
 from engine.consensus.clients import submission_in
 from engine.files import PRIVATE, replace_file
 from engine.ledger.replay import Replay
 from engine.paths import RunPaths
-from engine.places.joining import Awaited, Page, Request, Welcome, read_request, unchecked
+from engine.places.bus_servers import BusServers
+from engine.places.joining import (
+    AgentProgress,
+    Awaited,
+    Page,
+    Request,
+    Welcome,
+    is_signed_by,
+    progress_in,
+    read_request,
+    token_refusal,
+    unchecked,
+)
 from engine.settings import settings_of
 from engine.signing import Verifier
 from engine.stream.invitation import address_of
 from engine.stream.remembered import is_name
 from engine.stream.wire import MAX_COMMAND_BYTES
-from engine.vocabulary import AgentId, AuthorId, Entry, Frozen, Post, Thawed
+from engine.vocabulary import AgentId, AuthorId, Entry, Frozen, Post, ServiceName, Thawed
 
 __all__ = [
     "Enrolment",
     "await_machine",
     "awaited_key",
+    "awaited_nodes",
     "forget_machine",
     "host_at",
     "hosted_anywhere",
     "hosted_at",
     "keep_word",
+    "reported_cpu_s",
     "request_of",
     "server_at",
 ]
@@ -59,11 +75,13 @@ class Enrolment:
         self._replay = replay
         self._verifier = verifier
         self._clock = clock
+        self._bus_servers = BusServers(paths)
 
     def answer(self, raw: bytes) -> Answer:
         """What the machine gets whose signed request is ``raw``: a ``Welcome`` as JSON, or why not."""
         try:
-            welcome = self._welcome(raw)
+            progress = progress_in(raw)
+            welcome = self._welcome(raw) if progress is None else self._note_progress(raw, progress)
         except (Malformed, OSError) as error:
             return Answer(refusal(str(error)), refused=True)
         return Answer(msgspec.json.encode(welcome).decode(), refused=False)
@@ -71,14 +89,22 @@ class Enrolment:
     def _welcome(self, raw: bytes) -> Welcome:
         genesis, now_ms = self._replay.council.genesis, self._clock.unix_ms()
         name = unchecked(raw).name
-        post = amendments_of(genesis).posts.get(name)
+        amendments = amendments_of(genesis)
+        post = amendments.posts.get(name)
         key = post.public_key if post is not None else awaited_key(self._paths, name, now_ms)
+        if not is_signed_by(raw, key, self._verifier):
+            for token, it in amendments.join_tokens.items():
+                if is_signed_by(raw, it.public_key, self._verifier):
+                    request = read_request(
+                        raw, it.public_key, genesis.cluster, self._verifier, now_ms
+                    )
+                    return self._welcome_by_token(request, token)
         request = read_request(raw, key, genesis.cluster, self._verifier, now_ms)
-        if request.what_runs().service or request.outside:
-            self._paths.awaited.mkdir(mode=0o700, exist_ok=True)
-            replace_file(_word(self._paths, name), raw, mode=PRIVATE)
-        taken = {it.name: it.place for it in self._replay.council.manifest.service}
-        if post is None or post.public_key != request.public_key:
+        if post is None:
+            return self._welcome_invited(raw, request)
+        self._keep_request(raw, request)
+        taken = _nodes_by_service(self._replay.council.manifest)
+        if post.public_key != request.public_key:
             return Welcome(taken=taken, epoch=genesis.epoch)
         self._note(request, post.post)
         welcome = Welcome(
@@ -89,6 +115,8 @@ class Enrolment:
             promise=self._promise(),
             hosts=hosted_at(self._paths, name),
             word=_newest_word(self._paths),
+            awaited=bool(awaited_key(self._paths, name, now_ms)),
+            bus_denied=request.server not in (None, server_at(self._paths, name)),
         )
         if request.known >= genesis.epoch:
             return welcome
@@ -100,6 +128,73 @@ class Enrolment:
             fleet=_paper(paths.manifest),
             charters=_paper(paths.charters),
         )
+
+    def _welcome_invited(self, raw: bytes, request: Request) -> Welcome:
+        """Answer a node that has a one-time line, and keep its request for the waiting command."""
+        awaited = _awaited(self._paths, request.name)
+        if (
+            awaited
+            and awaited.issuer
+            and awaited.issuer not in self._replay.council.changes.operators
+        ):
+            raise Malformed(
+                f"this line is void: its issuer {awaited.issuer} was revoked. Ask an admin for a new one"
+            )
+        welcome = self._welcome_new(request)
+        if not welcome.key_retired:
+            self._keep_request(raw, request)
+        return welcome
+
+    def _welcome_by_token(self, request: Request, token: AuthorId) -> Welcome:
+        """Answer a node that has a join token. Nothing that it sends is stored."""
+        council, name = self._replay.council, request.name
+        changes = council.changes
+        due = changes.due
+        if name in due.posts and due.posts[name].public_key == request.public_key:
+            return self._welcome_new(request)
+        if token not in due.join_tokens or self._clock.unix_ms() >= due.join_tokens[token].until_ms:
+            raise Malformed(token_refusal(token))
+        if not changes.is_name_free(name):
+            reinstalled = (
+                f". If this host is {name} and has lost its keys, first run on the engine's host: "
+                f"main.py place remove {name}"
+            )
+            raise Malformed(
+                f"the name {name} is already in use. Choose another one with --name NAME"
+                f"{reinstalled if due.places.get(name) and name in due.posts else ''}"
+            )
+        welcome = self._welcome_new(request)
+        used = names_in_use(due.fleet_in(council.founding.fleet))
+        alike = {it.name: "" for it in request.what_runs().service if name_key(it.name) in used}
+        return msgspec.structs.replace(welcome, taken=alike | welcome.taken)
+
+    def _welcome_new(self, request: Request) -> Welcome:
+        """Answer a node whose key is not in effect, by the next epoch: others may be joining too."""
+        council = self._replay.council
+        due = council.changes.due
+        post = due.posts.get(request.name)
+        pending = post is not None and post.public_key == request.public_key
+        if request.name not in amendments_of(council.genesis).posts:
+            self._bus_servers.forget(request.name)  # Of a removed node with the same name.
+        return Welcome(
+            taken=_nodes_by_service(due.fleet_in(council.founding.fleet)),
+            epoch=council.genesis.epoch,
+            pending=pending,
+            key_retired=not pending and request.public_key in council.changes.used,
+        )
+
+    def _keep_request(self, raw: bytes, request: Request) -> None:
+        if request.what_runs().service or request.outside:
+            self._paths.awaited.mkdir(mode=0o700, exist_ok=True)
+            replace_file(_word(self._paths, request.name), raw, mode=PRIVATE)
+
+    def _note_progress(self, raw: bytes, progress: AgentProgress) -> Welcome:
+        post = amendments_of(self._replay.council.genesis).posts.get(progress.node)
+        if post is None or not is_signed_by(raw, post.public_key, self._verifier):
+            raise Malformed("this progress report is not signed by a node")
+        if hosted_at(self._paths, progress.node).get(progress.agent) == progress.generation:
+            _keep(_progress(self._paths, progress.agent), msgspec.json.encode(progress).decode())
+        return Welcome()
 
     def _far(self, name: AuthorId) -> Far:
         """The bus as the place ``name`` has to know it: who comes in, and by which word, is for servers alone."""
@@ -131,7 +226,11 @@ class Enrolment:
                 if it.claimed:
                     _keep(paths.claim(it.agent, it.generation), it.claimed.decode(errors="replace"))
         if request.server is not None:
-            _keep(_server(paths, request.name), msgspec.json.encode(request.server).decode())
+            self._bus_servers.request(request.name, request.public_key, request.server)
+
+
+def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:
+    return {it.name: it.place for it in fleet.service}
 
 
 def keep_word(paths: RunPaths, entry: Entry, author: AuthorId) -> None:
@@ -205,14 +304,24 @@ def forget_machine(paths: RunPaths, name: str) -> None:
 
 def awaited_key(paths: RunPaths, name: str, now_ms: int) -> bytes:
     """The one-time key by which the machine ``name`` is known now; empty where none is awaited."""
+    awaited = _awaited(paths, name)
+    return awaited.public_key if awaited is not None and now_ms < awaited.until_ms else b""
+
+
+def awaited_nodes(paths: RunPaths, now_ms: int) -> dict[str, Awaited]:
+    """Return the one-time lines that have not expired, by the name of the node."""
+    found = {it.stem: _awaited(paths, it.stem) for it in sorted(paths.awaited.glob("*.key"))}
+    return {name: it for name, it in found.items() if it is not None and now_ms < it.until_ms}
+
+
+def _awaited(paths: RunPaths, name: str) -> Awaited | None:
     if not is_name(name):
-        return b""
+        return None
     try:
         data = bytes_in(_key(paths, name), MAX_COMMAND_BYTES, _ANEW)
-        awaited = msgspec.json.decode(data, type=Awaited)
+        return msgspec.json.decode(data, type=Awaited)
     except (OSError, Malformed, msgspec.DecodeError):
-        return b""
-    return awaited.public_key if now_ms < awaited.until_ms else b""
+        return None
 
 
 def request_of(paths: RunPaths, name: AuthorId) -> bytes:
@@ -246,19 +355,25 @@ def hosted_anywhere(paths: RunPaths) -> frozenset[tuple[AgentId, int]]:
 
 def server_at(paths: RunPaths, name: str) -> Server | None:
     """The server of the bus that the place ``name`` has."""
+    return BusServers(paths).active(name)
+
+
+def reported_cpu_s(paths: RunPaths, agent: AgentId, generation: int) -> int:
+    """Return the CPU seconds that a node last reported for this successor of ``agent``; 0 if none."""
     try:
-        data = bytes_in(_server(paths, name), MAX_COMMAND_BYTES, _ANEW)
-        return msgspec.json.decode(data, type=Server)
+        data = bytes_in(_progress(paths, agent), MAX_COMMAND_BYTES, _ANEW)
+        progress = msgspec.json.decode(data, type=AgentProgress)
     except (OSError, Malformed, msgspec.DecodeError):
-        return None
+        return 0
+    return progress.cpu_s if progress.generation == generation else 0
 
 
 def _hosts(paths: RunPaths, name: str) -> Path:
     return paths.awaited / f"{name}.hosts"
 
 
-def _server(paths: RunPaths, name: str) -> Path:
-    return paths.awaited / f"{name}.server"
+def _progress(paths: RunPaths, agent: AgentId) -> Path:
+    return paths.awaited / f"{agent}.progress"
 
 
 def _key(paths: RunPaths, name: str) -> Path:

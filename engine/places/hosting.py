@@ -1,5 +1,6 @@
 """What a machine gives the swarm beside eyes and hands: processes for agents, and a server of the bus (a shell)."""
 
+import asyncio
 import os
 import signal
 import sys
@@ -15,9 +16,12 @@ from engine.bus.nkey import BusKey
 from engine.clock import Clock
 from engine.codec import Malformed
 from engine.paths import RunPaths
-from engine.places.joining import Hosted, Welcome
+from engine.places.joining import AgentProgress, Hosted, Welcome
 from engine.places.membership import Papers
+from engine.process.cpu_time import cpu_seconds
 from engine.process.supervisor import Child, Supervisor
+from engine.signing import KeyFileError
+from engine.stream.link import NotFound
 from engine.vocabulary import AgentId
 
 __all__ = ["Hosting"]
@@ -25,6 +29,9 @@ __all__ = ["Hosting"]
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
 BUS = "nats"
 MAX_CLAIM_BYTES = 4 << 10
+REPORT_EVERY_S = 5.0
+PROGRESS_REPORTS = 360
+"""Half an hour of reports after an agent starts: no command waits longer."""
 log = structlog.get_logger()
 
 
@@ -37,6 +44,8 @@ class Hosting:
         self._paths = papers.paths
         self._supervisor = Supervisor(clock, lambda _: None)
         self._agents: dict[AgentId, int] = {}
+        self._reporting: asyncio.Task[None] | None = None
+        self._bus_denied = False
 
     @property
     def server(self) -> Server | None:
@@ -61,6 +70,12 @@ class Hosting:
 
     async def follow(self, welcome: Welcome) -> None:
         """Run what ``welcome`` wants to have here, and nothing else."""
+        if welcome.bus_denied and not self._bus_denied:
+            fix = f"on the engine's host: main.py place bus {self._papers.known.person}"
+            log.warning("bus_server_not_allowed", fix=fix)
+        self._bus_denied = welcome.bus_denied
+        if welcome.bus_denied and any(it.name == BUS for it in self._supervisor.states):
+            await self._supervisor.retire(BUS)
         if welcome.far.servers:
             self._serve(welcome)
         for agent in [it for it in self._agents if welcome.hosts.get(it) != self._agents[it]]:
@@ -74,6 +89,25 @@ class Hosting:
                 log.info("agent_comes", agent=agent, generation=generation)
                 self._agents[agent] = generation
                 self._supervisor.add(self._child(agent, generation))
+                await self._stop_reporting()
+                self._reporting = asyncio.create_task(self._report_progress())
+
+    async def _report_progress(self) -> None:
+        """Report the CPU time of the agents here: a new one is silent while it replays the ledger."""
+        for _ in range(PROGRESS_REPORTS):
+            await asyncio.sleep(REPORT_EVERY_S)
+            pids = {it.name: it.pid for it in self._supervisor.states}
+            for agent, generation in list(self._agents.items()):
+                try:
+                    node, cpu_s = self._papers.known.person, cpu_seconds(pids.get(agent, 0))
+                    await self._papers.report(AgentProgress(node, agent, generation, cpu_s))
+                except (NotFound, Malformed, KeyFileError) as error:
+                    log.debug("progress_not_reported", why=str(error))
+
+    async def _stop_reporting(self) -> None:
+        if self._reporting is not None:
+            self._reporting.cancel()
+            await asyncio.wait({self._reporting})
 
     def _serve(self, welcome: Welcome) -> None:
         before = far_of(self._paths)
@@ -100,6 +134,7 @@ class Hosting:
 
     async def stop(self) -> None:
         """End all of them."""
+        await self._stop_reporting()
         await self._supervisor.stop()
 
 

@@ -18,19 +18,26 @@ from engine.vocabulary import MAX_TEXT, AgentId, AuthorId, Digest, ServiceName, 
 
 __all__ = [
     "ABOUT",
+    "NOT_AWAITED",
+    "AgentProgress",
     "Awaited",
     "Found",
     "Hosted",
     "Page",
     "Request",
     "Welcome",
+    "is_signed_by",
+    "progress_in",
     "read_request",
     "signed_request",
+    "token_refusal",
     "unchecked",
 ]
 
 ABOUT = "place"
 """What a command is ``about`` that carries such a request."""
+NOT_AWAITED = "no machine is awaited as"
+"""Begins the refusal of a key. A one-time key also gets it when the node's own key has just taken effect."""
 FRESH_MS = 60_000
 MOST_HOSTED = 16
 MAX_FOUND_BYTES = 256 << 10
@@ -105,6 +112,17 @@ class Awaited(msgspec.Struct, frozen=True):
     public_key: bytes
     """Of the one-time key in it."""
     until_ms: int
+    issuer: AuthorId = AuthorId("")
+    """The operator who printed the line. The line is void once that operator is revoked."""
+
+
+class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="agent-progress"):
+    """A node's report on an agent that it has just started. It only extends an operator's wait."""
+
+    node: AuthorId
+    agent: AgentId
+    generation: int
+    cpu_s: int
 
 
 class Page(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -135,12 +153,46 @@ class Welcome(msgspec.Struct, frozen=True, omit_defaults=True):
     """Agents that shall have a process there, and which successor of the first each is."""
     word: bytes = b""
     """The newest freeze or thaw, as its operator has signed it: hands that were away have not heard it."""
+    pending: bool = False
+    """Whether the node's own key is in the ledger and takes effect with the next epoch."""
+    awaited: bool = False
+    """Whether ``place add`` still runs for this node, and may need other names for its services."""
+    key_retired: bool = False
+    """Whether the node's own key was removed. A key never returns, so the node needs a new one."""
+    bus_denied: bool = False
+    """Whether the node asks to run a server of the bus, and no operator has allowed that."""
 
 
-def signed_request(request: Request, signer: Signer) -> bytes:
+def signed_request(request: Request | AgentProgress, signer: Signer) -> bytes:
     """The encoded ``Signed`` around ``request``."""
     payload = encode(request)
     return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
+
+
+def token_refusal(token: str) -> str:
+    """Return the error for a join token that is no longer valid."""
+    return (
+        f"the join token {token} is revoked or has expired. An admin creates a new one with: "
+        "main.py place token create"
+    )
+
+
+def is_signed_by(raw: bytes, key: bytes, verifier: Verifier) -> bool:
+    """Check whether the holder of ``key`` has signed the node's message in ``raw``.
+
+    Raises:
+        Malformed: it is not a signed message.
+    """
+    signed = decode(raw, Signed)
+    return bool(key) and verifier.verify(key, Domain.PLACE, signed.payload, signed.signature)
+
+
+def progress_in(raw: bytes) -> AgentProgress | None:
+    """Return the progress report in ``raw``, with its signature unchecked; None for any other message."""
+    try:
+        return decode(decode(raw, Signed).payload, AgentProgress)
+    except Malformed:
+        return None
 
 
 def read_request(
@@ -151,10 +203,9 @@ def read_request(
     Raises:
         Malformed: it is none, or not his; says why.
     """
-    signed = decode(raw, Signed)
-    request = decode(signed.payload, Request)
-    if not key or not verifier.verify(key, Domain.PLACE, signed.payload, signed.signature):
-        raise Malformed(f"no machine is awaited as {request.name[:MAX_TEXT]}")
+    request = unchecked(raw)
+    if not is_signed_by(raw, key, verifier):
+        raise Malformed(f"{NOT_AWAITED} {request.name[:MAX_TEXT]}")
     if request.cluster != cluster:
         raise Malformed("signed for another cluster")
     if abs(now_ms - request.at_ms) > FRESH_MS:

@@ -15,16 +15,26 @@ from engine.cluster.constitution import claimed_from_afar
 from engine.codec import Malformed
 from engine.files import PRIVATE, replace_file
 from engine.paths import RunPaths
-from engine.places.joining import ABOUT, Found, Hosted, Request, Welcome, signed_request
+from engine.places.joining import (
+    ABOUT,
+    AgentProgress,
+    Found,
+    Hosted,
+    Request,
+    Welcome,
+    signed_request,
+)
 from engine.places.names import renamed
 from engine.signing import Ed25519Signer, Signer
 from engine.stream.afar import Afar
 from engine.stream.remembered import Known
 from engine.stream.wire import Command
 from engine.toml_files import toml_text
+from engine.vocabulary import AuthorId
 
-__all__ = ["Papers"]
+__all__ = ["BUS_NEEDS_PERMISSION", "Papers"]
 
+BUS_NEEDS_PERMISSION = "the bus server starts once an operator has allowed it, on the engine's host: main.py place bus {}"
 MAX_BYTES = 64 << 10
 MAX_WELCOME_BYTES = 4 << 20
 
@@ -43,10 +53,24 @@ class Papers:
 
     def begin(self, known: Known) -> None:
         """Note to which engine this place belongs, and make its keys."""
+        genesis, root = self.paths.genesis, self.paths.root
+        if genesis.exists() and (former := genesis_file.read(genesis).cluster) != known.cluster:
+            # ``leave`` keeps the journal of a swarm, and the next swarm can have the same name.
+            root.rename(root.with_name(f"{root.name}.{former.hex()[:8]}.{secrets.token_hex(2)}"))
         self.paths.make()
         replace_file(self._known, msgspec.json.encode(known), mode=PRIVATE)
         Ed25519Signer.load_or_create(self._key)
         BusKey(self._bus_key(known))
+
+    def renew_key(self) -> None:
+        """Replace this node's key, which the swarm has retired."""
+        self._key.unlink(missing_ok=True)
+        Ed25519Signer.load_or_create(self._key)
+
+    @property
+    def has_joined(self) -> bool:
+        """Whether the engine has sent the files without which this node cannot run."""
+        return self.is_there() and self.paths.genesis.exists()
 
     def find_engine(self, address: str) -> None:
         """Look for the engine at another ``address`` from now on; it has to have the same certificate."""
@@ -117,6 +141,7 @@ class Papers:
         hosted: tuple[Hosted, ...] = (),
         server: Server | None = None,
         outside: bool = False,
+        token: AuthorId | None = None,
     ) -> Welcome:
         """What the engine says to this place, which has ``found`` what runs here.
 
@@ -128,13 +153,14 @@ class Papers:
             hosted: agents that have a process here.
             server: of the bus, here.
             outside: whether this place only watches what users get.
+            token: the name of the join token, where ``once`` is its key.
 
         Raises:
             NotFound: the engine does not answer, or does not know the key.
             Malformed: it refuses.
         """
         known, own = self.known, self.signer
-        afar = Afar(known, once or own)
+        afar = Afar(msgspec.structs.replace(known, person=token or known.person), once or own)
         bus_key = BusKey(self._bus_key(known)).public
 
         def make() -> Command:
@@ -154,6 +180,16 @@ class Papers:
             return msgspec.json.decode(reply.reason, type=Welcome)
         except msgspec.DecodeError as error:
             raise Malformed(f"{known.url}: no answer for a place: {error}") from None
+
+    async def report(self, progress: AgentProgress) -> None:
+        """Send ``progress`` to the engine. An engine of an older release rejects it, which does no harm.
+
+        Raises:
+            NotFound: the engine does not answer, or does not know the key.
+        """
+        signed = signed_request(progress, self.signer)
+        command = Command(secrets.token_hex(8), signed, about=ABOUT)
+        await Afar(self.known, self.signer).say(lambda: command)
 
     def take(self, welcome: Welcome) -> None:
         """Keep what the engine has given.

@@ -12,7 +12,7 @@ from engine.codec import encode
 from engine.council import Happening
 from engine.council.memory import newest_results
 from engine.ledger.replay import Replay
-from engine.vocabulary import AgentId, CommandId, Duty
+from engine.vocabulary import AgentId, CommandId, Duty, Post
 
 MAX_FATES = 256
 
@@ -70,5 +70,12 @@ class Fates:
             invited={name: it.until_ms for name, it in amendments.invitations.items()},
             agents={it: amendments.places.get(it, "") for it in council.genesis.agent_keys()},
             posts={name: amendments.places.get(name, "") for name in amendments.posts},
+            issuers=amendments.issuers,
+            join_tokens=amendments.join_tokens,
+            node_keys={
+                name: it.public_key
+                for name, it in amendments.posts.items()
+                if it.post is Post.HANDS
+            },
         )
         return msgspec.json.encode(standing).decode()

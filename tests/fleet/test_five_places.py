@@ -143,14 +143,13 @@ def test_a_service_on_a_third_machine_is_mended_whichever_is_lost(hosts: list[Ho
     first.wait_for("story", "swarm         ready")
     for host in others:
         name = f"m{host.number}"
-        first.start(
-            name, *command("place", "add", name, "--listen", "10.77.0.1:8700", "--may", "auto")
-        )
+        allowed = ("--may", "auto", "--bus")
+        first.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", *allowed))
         first.wait_for(name, "waiting for")
         (word,) = re.findall(r"join (\S+)", first.said(name))
         bus = ("--bus", f"{host.address}:8800") if host.number < 4 else ()
         host.start("join", *command("join", word, *looks(host), *bus))
-        first.wait_for(name, "looked after from epoch")
+        first.wait_for(name, "monitored from now on")
     assert "decisions go on without" not in first.doctor()
     first.does("place", "spread")
     # Who has just moved is not well at once.

@@ -63,7 +63,7 @@ async def test_an_invited_person_approves_with_her_own_key_until_she_is_dismisse
     fleet.wait_for("swarm         ready", 40)
     assert "operator invite ana --listen " in owner.does("operator", "invite", "ana", *here, code=1)
     at = f"127.0.0.2:{free_ports(1)}"
-    invited = owner.does("operator", "invite", "ana", "--listen", at, *here)
+    invited = owner.does("operator", "invite", "ana", "--duty", "govern", "--listen", at, *here)
     (word,) = re.findall(r"operator accept (\S+)", invited)
 
     ana.does("operator", "accept", word)

@@ -120,7 +120,7 @@ def test_what_is_killed_on_another_machine_is_started_anew_there(
     looks = ("--yes", "--only", "supervisord", "--supervisord", f"{elsewhere.folder}/s.sock")
     elsewhere.start(*command("join", word, *looks))
     by_hand(
-        lambda: "ledger: looked after from epoch" in fleet.said("add"),
+        lambda: "ledger: monitored from now on" in fleet.said("add"),
         60,
         f"{fleet.said('add')}\n{(elsewhere.folder / 'said').read_text()}",
     )
@@ -131,3 +131,33 @@ def test_what_is_killed_on_another_machine_is_started_anew_there(
     fleet.wait_for("recovered", 60)
     assert elsewhere.pid() != before
     assert fleet.pid("stock")
+
+
+def test_two_nodes_join_at_once_with_one_token(
+    fleet: OwnFleet, elsewhere: Elsewhere, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    def run(*words: str) -> str:
+        line = command(*words, "--run-dir", str(fleet.paths.root))
+        return subprocess.run(line, capture_output=True, text=True, check=True).stdout
+
+    fleet.wait_for("swarm         ready", 120)
+    at = f"127.0.0.2:{free_ports(4)}"
+    token = run("place", "token", "create", "--listen", at, "--mode", "auto", "--quiet")
+    second = Elsewhere(tmp_path_factory.mktemp("second"))
+    try:
+        for node, name in ((elsewhere, ()), (second, ("--name", "web2"))):
+            (node.folder / "token").write_text(token)
+            looks = ("--only", "supervisord", "--supervisord", f"{node.folder}/s.sock")
+            node.start(*command("join", "--token-file", f"{node.folder}/token", *name, *looks))
+        for node in (elsewhere, second):
+            said = node.folder / "said"
+            by_hand(lambda said=said: "watching as" in said.read_text(), 120, str(said))
+        assert "web2" in run("place", "token", "list")
+        assert "ledger-" in run("place", "list")
+
+        before = second.pid()
+        os.kill(before, signal.SIGKILL)
+        fleet.wait_for("web2: step 1 done", 120)
+        assert second.pid() != before
+    finally:
+        second.stop()

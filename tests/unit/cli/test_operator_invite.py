@@ -61,4 +61,4 @@ async def test_what_is_run_on_another_machine_is_called_as_it_is_installed_there
 
     said = capsys.readouterr().out
     assert re.search(r"until \d\d:\d\d \S+:\n\n  incident-commander operator accept ana@127", said)
-    assert "uv tool install git+ADDRESS" in said
+    assert "ADDRESS" not in said

@@ -30,6 +30,8 @@ def test_a_machine_that_has_joined_gets_a_server_of_the_bus_all_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     papers = Papers(RunPaths(tmp_path).make())
+    papers.begin(Known("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32))))
+    papers.paths.genesis.touch()
     monkeypatch.setattr(join, "_only_place", lambda: papers)
     monkeypatch.setattr(join, "_be", lambda _: 0)
 
@@ -44,6 +46,7 @@ def test_a_place_is_told_where_the_engine_is_now(
     papers = Papers(RunPaths(tmp_path).make())
     known = Known("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32)), "its certificate")
     papers.begin(known)
+    papers.paths.genesis.touch()
     monkeypatch.setattr(join, "_only_place", lambda: papers)
     monkeypatch.setattr(join, "_be", lambda _: 0)
 

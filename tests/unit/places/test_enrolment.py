@@ -13,6 +13,7 @@ from engine.bus.nkey import BusKey
 from engine.bus.server import own_server
 from engine.cluster.policy_in_force import Amendments, Posted
 from engine.paths import RunPaths
+from engine.places.bus_servers import BusServers
 from engine.places.enrolment import Enrolment, keep_word, server_at
 from engine.places.joining import Request, Welcome, signed_request
 from engine.vocabulary import CommandId, Entry, Frozen, Post
@@ -56,10 +57,22 @@ def test_a_place_comes_to_the_bus_by_its_key_and_has_a_server(
     paths: RunPaths, server: Server, tmp_path: Path
 ) -> None:
     key = BusKey(tmp_path / "one").public
+    BusServers(paths).allow("db1", KEY.public_key)
 
     assert not refusal(paths, key, server)
     assert paths.bus_member("db1").read_text().strip() == key
     assert server_at(paths, "db1") == server
+
+
+def test_a_server_from_before_permissions_stays_but_does_not_move(
+    paths: RunPaths, server: Server, tmp_path: Path
+) -> None:
+    key = BusKey(tmp_path / "one").public
+    (paths.awaited / "db1.server").write_bytes(msgspec.json.encode(server) + b"\n")
+
+    for asked in (server, own_server(paths, "127.0.0.1:8900")):
+        assert not refusal(paths, key, asked)
+        assert server_at(paths, "db1") == server
 
 
 def test_no_place_takes_the_key_of_another(paths: RunPaths, tmp_path: Path) -> None:
@@ -103,6 +116,9 @@ def test_only_servers_of_the_bus_learn_the_word_between_them(
 ) -> None:
     key = BusKey(tmp_path / "one").public
     write_far(paths, Far((server,), {"db1": Member(key, Post.HANDS)}, "word"))
+    assert not msgspec.json.decode(answered(paths, key, server).words, type=Welcome).far.password
+    BusServers(paths).forget("db1")
+    BusServers(paths).allow("db1", KEY.public_key)
 
     def told(own: Server | None) -> Far:
         return msgspec.json.decode(answered(paths, key, own).words, type=Welcome).far

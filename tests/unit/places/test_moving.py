@@ -28,9 +28,11 @@ def moved(monkeypatch: pytest.MonkeyPatch, paths: RunPaths) -> list[Moved]:
     ordered: list[Moved] = []
 
     class Replacement:
-        def __init__(self, *_: object) -> None: ...
+        def __init__(self, *given: object) -> None:
+            self.watch = given[-1]
 
-        async def carry_out(self, _within_s: float) -> None: ...
+        async def carry_out(self, _within_s: float) -> None:
+            await self.watch.on_key_change()
 
     async def have_ordered(_asking: object, make: type[Moved], _within_s: float) -> None:
         ordered.append(make(CommandId("c")))

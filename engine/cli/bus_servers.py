@@ -1,0 +1,83 @@
+"""``main.py place bus``: list, allow and deny the nodes that run a server of the bus."""
+
+import argparse
+
+from engine.cli import CommandError
+from engine.cli.asking import Asking, run_errand
+from engine.cli.order import require_duty, standing_of
+from engine.cli.which_engine import add_which_engine
+from engine.paths import RunPaths
+from engine.places.bus_servers import BusServers
+from engine.stream.afar import Afar
+from engine.vocabulary import AuthorId, Duty
+
+__all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_bus"]
+
+
+def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of ``place bus``."""
+    parser.add_argument("name", nargs="?", help="allow this node to run a server (default: list)")
+    parser.add_argument("--deny", action="store_true", help="take the permission back")
+    add_which_engine(parser)
+
+
+def run_bus(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+    """List, allow or deny.
+
+    Raises:
+        CommandError: there is no such node, or the engine is on another host.
+    """
+    if not isinstance(where, RunPaths):
+        raise CommandError("place bus works on the engine's own host", exit_code=2)
+    if args.name is None and args.deny:
+        raise CommandError("--deny needs a node: main.py place bus NAME --deny", exit_code=2)
+    if args.name is None:
+        run_errand(lambda: _list(where))
+    else:
+        change = deny_bus_server if args.deny else allow_bus_server
+        run_errand(lambda: change(where, AuthorId(args.name)))
+
+
+def describe_bus_server(paths: RunPaths, node: str) -> str:
+    """Return whether ``node`` runs, may run or asks to run a bus server; empty for none of these."""
+    servers = BusServers(paths)
+    active, requested = servers.active(node), servers.requested(node)
+    parts = [f"bus server at {active.callers}"] if active is not None else []
+    if requested is not None:
+        parts.append(
+            f"asks to run a bus server at {requested.callers} (allow it: main.py place bus {node})"
+        )
+    if not parts and servers.is_allowed(node):
+        return "may run a bus server (on that node: main.py join --bus HOST:PORT)"
+    return "; ".join(parts)
+
+
+async def allow_bus_server(paths: RunPaths, node: AuthorId) -> None:
+    """Allow ``node`` to run a server of the bus."""
+    BusServers(paths).allow(node, await _key_of(paths, node))
+    print(f"{node}: {describe_bus_server(paths, node)}", flush=True)
+
+
+async def deny_bus_server(paths: RunPaths, node: AuthorId) -> None:
+    """Stop using the server of ``node``, and take its permission back."""
+    await _key_of(paths, node)
+    BusServers(paths).forget(node)
+    print(f"{node} is not a bus server; check the redundancy with main.py doctor", flush=True)
+
+
+async def _key_of(paths: RunPaths, node: AuthorId) -> bytes:
+    asking = Asking(paths)
+    standing = await standing_of(asking)
+    require_duty(standing, asking.operator.name, Duty.GOVERN)
+    if node not in standing.node_keys:
+        known = ", ".join(sorted(standing.node_keys)) or "none"
+        raise CommandError(
+            f"{node!r} is not a node that can run a bus server; these are: {known}", exit_code=2
+        )
+    return standing.node_keys[node]
+
+
+async def _list(paths: RunPaths) -> None:
+    print(f"{'engine':<16} bus server")
+    for node in sorted((await standing_of(Asking(paths))).node_keys):
+        print(f"{node:<16} {describe_bus_server(paths, node) or 'no bus server'}")

@@ -1,0 +1,255 @@
+"""A node's side of joining: the requests to the engine, retried across epoch changes and restarts."""
+
+import asyncio
+import secrets
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from engine.cli import CommandError
+from engine.cli.accepting import EngineUnreachable, certificate_of
+from engine.cli.asking import SAY_AGAIN_S
+from engine.cli.order import is_postponed
+from engine.clock import SystemClock
+from engine.cluster.constitution import claimed_from_afar
+from engine.cluster.join_tokens import NodeServices
+from engine.codec import Malformed, encode
+from engine.places.joining import NOT_AWAITED, Found, Welcome, token_refusal
+from engine.places.membership import Papers
+from engine.settings import read_settings, with_bindings
+from engine.signing import Ed25519Signer
+from engine.stream.afar import Afar, NotAdmitted
+from engine.stream.invitation import Invitation
+from engine.stream.link import ANOTHER_ENGINE, NotFound
+from engine.stream.wire import MAX_COMMAND_BYTES, Command
+from engine.vocabulary import CommandId, NodeJoined
+
+__all__ = ["DEFAULT_TIMEOUT_S", "Credential", "JoinClient", "what_runs"]
+
+DEFAULT_TIMEOUT_S = 600
+RETRY_S = 1.0
+MAX_REFUSALS = 5
+"""Refusals in a row after which a race with an epoch change or another node is ruled out."""
+MAX_SERVICES_BYTES = MAX_COMMAND_BYTES * 3 // 4 - 1_024
+"""What fits into one command as base64, beside keys, names and signatures."""
+
+
+class Credential(NamedTuple):
+    """What lets a node in until its own key takes effect: a one-time line or a join token."""
+
+    invitation: Invitation
+    is_token: bool
+
+    @property
+    def signer(self) -> Ed25519Signer:
+        """The key in the line or token."""
+        return Ed25519Signer.from_seed(self.invitation.seed)
+
+    @property
+    def refusal(self) -> str:
+        """The error for when the engine does not accept that key."""
+        if self.is_token:
+            return token_refusal(self.invitation.person)
+        return f"this line was used or has expired; {self._advice}"
+
+    @property
+    def _advice(self) -> str:
+        command = "token create" if self.is_token else f"add {self.invitation.person}"
+        return f"get a new one on the engine's host: main.py place {command}"
+
+    def certificate(self, timeout_s: float) -> str:
+        """Return the engine's certificate. With a token, wait for the engine: a host may boot before it.
+
+        Raises:
+            CommandError: the engine does not answer, or has another certificate.
+        """
+        deadline, notes = time.monotonic() + timeout_s, _Notes()
+        while True:
+            try:
+                return certificate_of(self.invitation, self._advice)
+            except EngineUnreachable as error:
+                if not self.is_token or time.monotonic() >= deadline:
+                    raise
+                notes.show(f"retrying: {error}")
+            time.sleep(RETRY_S)
+
+
+class _Notes:
+    """Prints the state of a retry loop when it changes."""
+
+    def __init__(self) -> None:
+        self._last = ""
+
+    def show(self, note: str) -> None:
+        if note != self._last:
+            self._last = note
+            print(note, flush=True)
+
+
+class JoinClient:
+    """Asks the engine until this node's key and services are in effect."""
+
+    def __init__(
+        self,
+        papers: Papers,
+        credential: Credential | None,
+        timeout_s: float,
+        *,
+        outside: bool = False,
+    ) -> None:
+        """Use ``credential`` while the node's own key is not accepted; None for a node that has joined."""
+        self._papers = papers
+        self._credential = credential
+        self._token = credential if credential is not None and credential.is_token else None
+        self._timeout_s = timeout_s
+        self._deadline = time.monotonic() + timeout_s
+        self._outside = outside
+        self._notes = _Notes()
+        # A person at a terminal should see a wrong address at once.
+        self._retries_connection = self._token is not None
+        self._submitted_s = -SAY_AGAIN_S
+        self._refusals = 0
+
+    async def until_joined(self, found: Found) -> tuple[Welcome, Found]:
+        """Wait until the node has joined, and store what the engine sends.
+
+        Returns:
+            The engine's last answer, and the services under their final names.
+
+        Raises:
+            CommandError: the engine refuses the node, or the timeout has passed.
+        """
+        papers, name = self._papers, self._papers.known.person
+        self._deadline = time.monotonic() + self._timeout_s
+        while True:
+            welcome = await self.ask(found)
+            if welcome.key_retired:
+                papers.renew_key()
+                state = "replacing the key with which this node was removed"
+            elif found.service and papers.follow_names(welcome):
+                found = what_runs(papers.paths.settings, name)
+                state = "renaming services whose names another node has"
+            elif not welcome.enrolled:
+                state = await self._enrol(welcome, found)
+            elif not welcome.far.servers:
+                state = "waiting for the engine to open the bus to other hosts"
+            elif welcome.awaited and any(
+                welcome.taken.get(it.name) != name for it in found.service
+            ):
+                state = f"waiting for main.py place add {name} to add the services"
+            else:
+                papers.take(welcome)
+                return welcome, found
+            await self._pause(state)
+
+    async def ask(self, found: Found) -> Welcome:
+        """Return the engine's answer to this node, by whichever key the engine accepts now.
+
+        Raises:
+            CommandError: the engine accepts neither key, or does not answer in time.
+            Malformed: the engine refuses the request.
+        """
+        refusals = 0
+        while True:
+            try:
+                welcome = await self._ask_once(found)
+            except NotFound as error:
+                is_final = not self._retries_connection or ANOTHER_ENGINE in str(error)
+                if is_final:
+                    raise CommandError(str(error)) from None
+                await self._pause(f"retrying: {error}")
+                continue
+            if welcome is not None:
+                self._retries_connection = True
+                return welcome
+            # The own key may have taken effect between the two attempts.
+            refusals += 1
+            if self._credential is None:
+                raise CommandError(
+                    "the swarm does not know this node. Repeat the join command with its line or token, or "
+                    f"get a new line on the engine's host: main.py place add {self._papers.known.person}"
+                )
+            if refusals >= MAX_REFUSALS:
+                raise CommandError(self._credential.refusal)
+            await asyncio.sleep(RETRY_S)
+
+    async def _ask_once(self, found: Found) -> Welcome | None:
+        """Try the node's own key, then the credential; None if the engine accepts neither."""
+        keys = [None] if self._credential is None else [None, self._credential.signer]
+        for key in keys:
+            token = self._token.invitation.person if key and self._token else None
+            try:
+                return await self._papers.ask(
+                    found, SystemClock().unix_ms(), key, outside=self._outside, token=token
+                )
+            except NotAdmitted:
+                continue
+            except Malformed as error:
+                if NOT_AWAITED not in str(error):
+                    raise
+        return None
+
+    async def _enrol(self, welcome: Welcome, found: Found) -> str:
+        """Submit the node's key if it has a token; return what the node waits for."""
+        if self._token is None and not welcome.pending:
+            return f"waiting for main.py place add {self._papers.known.person} on the engine's host"
+        is_due = time.monotonic() >= self._submitted_s + SAY_AGAIN_S
+        if self._token is not None and not welcome.pending and is_due:
+            try:
+                refusal = await self._submit(self._token, found)
+            except NotFound as error:
+                return f"retrying: {error}"  # The next request finds out whether the token is gone.
+            if not refusal:
+                self._submitted_s = time.monotonic()
+            is_busy = is_postponed(refusal) or "too many" in refusal
+            self._refusals = self._refusals + 1 if refusal and not is_busy else 0
+            if self._refusals >= MAX_REFUSALS:
+                raise CommandError(f"the swarm refuses this node: {refusal}")
+        return "waiting for the agents to add this node"
+
+    async def _submit(self, token: Credential, found: Found) -> str:
+        """Send the node's key and services, signed with the token; return the refusal, if any."""
+        known, own = self._papers.known, self._papers.signer
+        services = encode(NodeServices(found.service, found.call))
+        if len(services) > MAX_SERVICES_BYTES:
+            raise CommandError(
+                f"{len(found.service)} services are too many to join with a token; on the engine's host: "
+                f"main.py place add {known.person}"
+            )
+        afar = Afar(msgspec.structs.replace(known, person=token.invitation.person), token.signer)
+        author = afar.operator()
+
+        def joined(_: CommandId) -> NodeJoined:
+            claim = claimed_from_afar(known.person, known.cluster, author.epoch, own)
+            return NodeJoined(author.name, known.person, own.public_key, claim, services)
+
+        def command() -> Command:
+            # All holders of a token are one author, whose submissions need different counters.
+            return author.order(joined, SystemClock().unix_ms() * 1_000 + secrets.randbelow(1_000))
+
+        reply = await afar.say(command)
+        return "" if reply.accepted else reply.reason
+
+    async def _pause(self, state: str) -> None:
+        if time.monotonic() >= self._deadline:
+            raise CommandError(
+                f"not joined after {self._timeout_s:.0f} s ({state}). Check main.py doctor on the engine's "
+                "host, then repeat this command"
+            )
+        self._notes.show(state)
+        await asyncio.sleep(RETRY_S)
+
+
+def what_runs(file: Path, place: str) -> Found:
+    """What ``file`` says that runs at ``place``.
+
+    Raises:
+        Malformed: it is wrong.
+    """
+    settings, manifest, _ = read_settings(file)
+    manifest = with_bindings(manifest, settings)
+    services = tuple(msgspec.structs.replace(it, place=place, may={}) for it in manifest.service)
+    names = {str(it.name) for it in services}
+    return Found(services, tuple(it for it in manifest.call if {it.caller, it.callee} <= names))

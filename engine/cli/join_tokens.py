@@ -1,0 +1,175 @@
+"""``main.py place token``: create, list and revoke the reusable tokens with which nodes join."""
+
+import argparse
+import secrets
+import shlex
+from collections.abc import Iterator
+from functools import partial
+
+from engine.cli import CommandError
+from engine.cli.adding_place import describe_mode
+from engine.cli.asking import Asking, run_errand
+from engine.cli.order import have_ordered, require_duty, standing_of, until_next_epoch
+from engine.cli.pause import seconds_in
+from engine.cli.program import PACKAGE
+from engine.cli.revocation import local_time
+from engine.cli.way_in import way_in
+from engine.cli.which_engine import add_which_engine
+from engine.cluster.constitution import claimed_from_afar
+from engine.cluster.operator_requests import LawStanding
+from engine.paths import RunPaths
+from engine.places.enrolment import awaited_nodes
+from engine.places.join_token_text import token_text
+from engine.signing import Ed25519Signer
+from engine.stream.afar import Afar
+from engine.stream.invitation import Invitation
+from engine.stream.remembered import NO_NAME, is_name
+from engine.vocabulary import AuthorId, CommandId, Dismissed, Duty, JoinTokenCreated, Policy
+
+__all__ = ["add_token_arguments", "run_token"]
+
+WITHIN_S = 90.0
+MIN_LIFETIME_S, MAX_LIFETIME_S = 60, 90 * 86_400
+
+
+def add_token_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of ``place token``."""
+    actions = parser.add_subparsers(
+        dest="token_action", metavar="create|list|revoke", required=True
+    )
+    create = actions.add_parser("create", help="print a token with which any number of nodes join")
+    create.add_argument("name", nargs="?", help="name the token (default: a random name)")
+    create.add_argument(
+        "--expires",
+        type=seconds_in,
+        default="24h",
+        metavar="TIME",
+        help="end the token after this time, at most 90d (default 24h)",
+    )
+    create.add_argument(
+        "--mode",
+        "--may",
+        type=Policy,
+        choices=list(Policy),
+        default=Policy.OBSERVE,
+        help="limit what the swarm does with the services of these nodes (default observe)",
+    )
+    create.add_argument(
+        "--listen", metavar="HOST:PORT", help="accept other hosts there from now on"
+    )
+    create.add_argument(
+        "--address",
+        "--at",
+        metavar="ADDRESS",
+        help="set the address at which nodes reach the engine (default: where it listens)",
+    )
+    create.add_argument("--quiet", action="store_true", help="print only the token")
+    add_which_engine(create)
+    add_which_engine(actions.add_parser("list", help="list the open tokens and one-time lines"))
+    revoke = actions.add_parser("revoke", help="revoke a token; the nodes that used it stay")
+    revoke.add_argument("name")
+    add_which_engine(revoke)
+
+
+def run_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+    """Create, list or revoke.
+
+    Raises:
+        CommandError: an argument is wrong, or the change was not ordered.
+    """
+    match args.token_action:
+        case "create":
+            run_errand(lambda: create_token(where, args))
+        case "list":
+            run_errand(lambda: list_tokens(where))
+        case _:
+            run_errand(lambda: revoke_token(Asking(where), AuthorId(args.name)))
+
+
+def _say(line: str) -> None:
+    print(line, flush=True)
+
+
+async def create_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+    """Order a new token and print it. Only its public key is stored."""
+    name = AuthorId(f"token-{secrets.token_hex(3)}" if args.name is None else args.name)
+    if not is_name(name):
+        raise CommandError(f"{name!r} is not a name: {NO_NAME}", exit_code=2)
+    if not MIN_LIFETIME_S <= args.expires <= MAX_LIFETIME_S:
+        raise CommandError(f"--expires: {args.expires} s is not between 1m and 90d", exit_code=2)
+    asking = Asking(where)
+    standing = await standing_of(asking)
+    if standing.fold < JoinTokenCreated.SINCE:
+        raise CommandError(
+            f"join tokens need ledger format {JoinTokenCreated.SINCE}, and this instance has "
+            f"{standing.fold}; first: main.py upgrade"
+        )
+    require_duty(standing, asking.operator.name, Duty.GOVERN)
+    if name in standing.join_tokens:
+        raise CommandError(
+            f"the token {name} exists, and cannot be shown again. Choose another name, or first: "
+            f"main.py place token revoke {name}",
+            exit_code=2,
+        )
+    command = f"main.py place token create {name}"
+    at, fingerprint = await way_in(where, args.listen, args.address, "a node", command)
+    seed, until_ms = secrets.token_bytes(32), asking.now_ms + 1_000 * args.expires
+    key, cluster = Ed25519Signer.from_seed(seed), asking.operator.cluster
+
+    def created(command: CommandId) -> JoinTokenCreated:
+        claim = claimed_from_afar(name, cluster, asking.operator.epoch, key)
+        return JoinTokenCreated(
+            command, name, key.public_key, claim, args.mode, until_ms, standing.founding
+        )
+
+    ordered = await have_ordered(asking, created, WITHIN_S)
+    await until_next_epoch(asking, ordered, (lambda _: None) if args.quiet else _say, WITHIN_S)
+    word = token_text(
+        Invitation(name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint)
+    )
+    if args.quiet:
+        _say(word)
+        return
+    _say(f"Run this on each new node, until {local_time(until_ms)}:")
+    _say(f"\n  {PACKAGE} join {shlex.quote(word)} --keep\n")
+    _say(f"For their services, {describe_mode(args.mode, standing.fleet)}.")
+    _say("Keep the token secret: anyone who has it can add nodes. It is not shown again.")
+    _say(f"To revoke it: main.py place token revoke {name}")
+
+
+async def list_tokens(where: RunPaths | Afar) -> None:
+    """Print the open tokens and, on the engine's host, the open one-time lines."""
+    asking = Asking(where)
+    lines = list(_token_lines(await standing_of(asking), asking.now_ms))
+    if isinstance(where, RunPaths):
+        lines += [
+            f"{name:<16} one-time line until {local_time(it.until_ms)}, by {it.issuer or 'an operator'}"
+            for name, it in awaited_nodes(where, asking.now_ms).items()
+        ]
+    _say("\n".join(lines) or "no open tokens; create one: main.py place token create")
+
+
+def _token_lines(standing: LawStanding, now_ms: int) -> Iterator[str]:
+    for name, token in sorted(standing.join_tokens.items()):
+        state = "valid until" if now_ms < token.until_ms else "expired at"
+        yield (
+            f"{name:<16} {state} {local_time(token.until_ms)}, mode {token.mode}, by "
+            f"{standing.issuers[name]}; nodes: {_nodes_of(standing, name) or 'none'}"
+        )
+
+
+def _nodes_of(standing: LawStanding, token: AuthorId) -> str:
+    return ", ".join(sorted(it for it in standing.posts if standing.issuers.get(it) == token))
+
+
+async def revoke_token(asking: Asking, name: AuthorId) -> None:
+    """Revoke the token ``name``, and list the nodes that joined with it."""
+    standing = await standing_of(asking)
+    if name not in standing.join_tokens:
+        known = ", ".join(sorted(standing.join_tokens)) or "none"
+        raise CommandError(f"there is no join token {name!r}; open tokens: {known}", exit_code=2)
+    ordered = await have_ordered(asking, partial(Dismissed, name=name), WITHIN_S)
+    after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
+    _say(f"the token {name} is revoked")
+    if nodes := _nodes_of(after, name):
+        _say(f"nodes that joined with it stay: {nodes}. To remove one: main.py place remove NAME")

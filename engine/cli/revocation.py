@@ -1,0 +1,105 @@
+"""``operator dismiss``: revoke an operator together with what that operator issued."""
+
+from collections.abc import Iterator
+from datetime import datetime
+from functools import partial
+
+from engine.cli import CommandError
+from engine.cli.asking import Asking
+from engine.cli.order import have_ordered, standing_of, until_next_epoch
+from engine.cluster.operator_requests import LawStanding
+from engine.cluster.people import KeyIssuer
+from engine.vocabulary import AuthorId, Dismissed, Duty
+
+__all__ = ["UNRECORDED", "local_time", "revoke_operator"]
+
+WITHIN_S = 90.0
+UNRECORDED = "an operator whom the ledger does not name (before format 4)"
+
+
+def local_time(unix_ms: int) -> str:
+    """Return a date and time in the user's time zone."""
+    return datetime.fromtimestamp(unix_ms / 1_000).astimezone().strftime("%Y-%m-%d %H:%M %Z")
+
+
+def _say(line: str) -> None:
+    print(line, flush=True)
+
+
+async def revoke_operator(asking: Asking, name: AuthorId) -> None:
+    """Revoke the key or the invitation of ``name``, and report what remains of that operator's doing.
+
+    From format 4 on the ledger itself voids the operator's invitations and join tokens. An older
+    invitation has no recorded issuer, so revoking an admin voids all of those.
+
+    Raises:
+        CommandError: there is no such operator, or the change was not ordered.
+    """
+    before = await standing_of(asking)
+    if name in before.join_tokens:
+        raise CommandError(
+            f"{name} is a join token: main.py place token revoke {name}", exit_code=2
+        )
+    if name not in {*before.people, *before.invited}:
+        known = ", ".join([*before.people, *before.invited])
+        raise CommandError(f"nobody is called {name!r} here; there are {known}", exit_code=2)
+    was_admin = before.people.get(name) is Duty.GOVERN
+    ordered = await have_ordered(asking, partial(Dismissed, name=name), WITHIN_S)
+    unattributed: set[AuthorId] = set()
+    if was_admin:
+        ordered = await _void_unattributed(asking, before, unattributed) or ordered
+    after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
+    # Before format 4, the revoked key could invite until its epoch ended.
+    if was_admin and (ordered_late := await _void_unattributed(asking, after, unattributed)):
+        after = await until_next_epoch(asking, ordered_late, _say, WITHIN_S)
+    _say(f"{name}: what that key signs is refused from now on, and its screens are closed")
+    for line in _report(name, asking.operator.name, before, after, unattributed):
+        _say(line)
+
+
+async def _void_unattributed(
+    asking: Asking, standing: LawStanding, voided: set[AuthorId]
+) -> LawStanding | None:
+    """Revoke each invitation without a recorded issuer, and add it to ``voided``; None if there is none."""
+    ordered = None
+    for name in sorted(standing.invited.keys() - standing.issuers.keys()):
+        try:
+            # This also revokes the key of a guest who has accepted in the meantime.
+            ordered = await have_ordered(asking, partial(Dismissed, name=name), WITHIN_S)
+        except CommandError as error:
+            if "no such operator" not in str(error):  # Else it has expired, or is revoked already.
+                raise CommandError(
+                    f"the invitation of {name} is still open: {error}. Revoke it: main.py operator dismiss {name}"
+                ) from None
+        voided.add(name)
+    return ordered
+
+
+def _report(
+    name: AuthorId,
+    me: AuthorId,
+    before: LawStanding,
+    after: LawStanding,
+    unattributed: set[AuthorId],
+) -> Iterator[str]:
+    issued = {it for it, issuer in (before.issuers | after.issuers).items() if issuer == name}
+    if voided := sorted(issued & before.invited.keys() - after.people.keys()):
+        yield f"voided invitations: {', '.join(voided)}"
+    if tokens := sorted(issued & before.join_tokens.keys()):
+        yield f"voided join tokens: {', '.join(tokens)}"
+    if unattributed:
+        yield (
+            f"voided invitations whose issuer is not recorded: {', '.join(sorted(unattributed))}. "
+            "Invite again with: main.py operator invite NAME"
+        )
+    for it in sorted(issued & after.people.keys()):
+        yield f"{name} invited {it} ({after.people[it]}), who keeps access. To revoke it: main.py operator dismiss {it}"
+    nodes = sorted(it for it in after.posts if it in issued or after.issuers.get(it) in tokens)
+    if nodes:
+        yield f"nodes that {name} let in stay: {', '.join(nodes)}. To remove one: main.py place remove NAME"
+    unknown = sorted(after.people.keys() - after.issuers.keys() - {me})
+    if before.people.get(name) is Duty.GOVERN and unknown:
+        listed = ", ".join(f"{it} ({after.people[it]})" for it in unknown)
+        yield f"no inviter is recorded for these operators, so check that you know them: {listed}"
+    if before.people.get(name) is Duty.GOVERN and after.fold < KeyIssuer.SINCE:
+        yield "to record the issuer of each invitation from now on: main.py upgrade"

@@ -1,0 +1,81 @@
+"""``operator dismiss`` leaves a revoked admin no way back, in format 4 and in format 3."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from engine.cluster.catalogues import NEWEST, RELEASED, Catalogue
+from engine.cluster.constitution import amendments_of
+from engine.vocabulary import Accepted, AuthorId, Duty, Invited
+from tests.court import OPERATOR, OTHER_OPERATOR
+from tests.unit.places.instance import Instance
+
+pytestmark = pytest.mark.timeout(120)
+THIRD = next(it for it in RELEASED if it.fold == 3)
+Output = pytest.CaptureFixture[str]
+
+
+def invite(instance: Instance, author: AuthorId, name: str) -> None:
+    court = instance.court
+    instance.say(author, Invited(court.command(), name, *court.key_of(name), Duty.GOVERN, 9))
+
+
+def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue) -> Instance:
+    """The other admin has invited Ben, who accepted, and Cem. The owner has invited Dora."""
+    instance = Instance(folder, monkeypatch, catalogue)
+    invite(instance, OTHER_OPERATOR, "ben")
+    invite(instance, OTHER_OPERATOR, "cem")
+    invite(instance, OPERATOR, "dora")
+    instance.court.begin_epoch()
+    instance.say("ben", Accepted("ben", *instance.court.key_of("ben", "own")))
+    instance.court.begin_epoch()
+    return instance
+
+
+async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
+) -> None:
+    instance = with_guests(tmp_path, monkeypatch, NEWEST)
+    async with instance.running():
+        await instance.command("operator list")
+        assert re.search(rf"cem +invited until .* by {OTHER_OPERATOR}\n", capsys.readouterr().out)
+
+        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+
+    assert list(amendments_of(instance.council.genesis).invitations) == ["dora"]
+    said = capsys.readouterr().out
+    assert "voided invitations: cem\n" in said
+    assert f"{OTHER_OPERATOR} invited ben (govern)" in said
+
+
+async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
+) -> None:
+    instance = with_guests(tmp_path, monkeypatch, THIRD)
+    begin_epoch = instance.court.begin_epoch
+
+    def invite_at_the_last_moment() -> None:
+        if OTHER_OPERATOR in instance.council.genesis.operators:
+            invite(instance, OTHER_OPERATOR, "late")
+            assert "late" in instance.council.changes.due.invitations
+        begin_epoch()
+
+    monkeypatch.setattr(instance.court, "begin_epoch", invite_at_the_last_moment)
+    async with instance.running():
+        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+
+    assert not amendments_of(instance.council.genesis).invitations
+    said = capsys.readouterr().out
+    assert "not recorded: cem, dora, late" in said
+    assert "check that you know them: ben (govern)" in said
+
+
+async def test_an_invitation_is_for_a_responder_by_default(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instance = Instance(tmp_path, monkeypatch)
+    async with instance.running():
+        await instance.command("operator invite ana")
+
+    assert amendments_of(instance.council.genesis).invitations["ana"].duty is Duty.RESPOND
