@@ -78,6 +78,7 @@ COMMANDS = (
         "engine.cli.place",
         (
             "place add db1 --listen 192.168.1.5:8700",
+            "place token create --expires 7d",
             "place list",
             "place spread",
             "place permit postgres --times 2 --within 1h",

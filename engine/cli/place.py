@@ -9,7 +9,9 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.adding_place import add_place
 from engine.cli.asking import Asking, run_errand
+from engine.cli.bus_servers import add_bus_arguments, run_bus
 from engine.cli.engine_state import read_state
+from engine.cli.join_tokens import add_token_arguments, run_token
 from engine.cli.node_report import move_warnings, node_table
 from engine.cli.order import fleet_order, have_ordered, standing_of, until_next_epoch
 from engine.cli.pause import seconds_in
@@ -47,7 +49,7 @@ MOST_TIMES, MOST_WITHIN_S, LONGEST_PERMIT_S = 100, 86_400, 30 * 86_400
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what the command takes."""
     actions = parser.add_subparsers(
-        dest="action", metavar="add|list|move|permit|spread|remove", required=True
+        dest="action", metavar="add|token|list|bus|move|permit|spread|remove", required=True
     )
     add = actions.add_parser("add", help="print the one line that makes another machine a place")
     add.add_argument("name", help="what to call that machine: db1")
@@ -59,6 +61,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add.add_argument(
         "--at", metavar="ADDRESS", help="how it reaches the engine, where that is another address"
     )
+    add.add_argument("--bus", action="store_true", help="allow the node to run a server of the bus")
     add.add_argument(
         "--may",
         type=Policy,
@@ -104,6 +107,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     remove = actions.add_parser("remove", help="look after a place and its services no more")
     remove.add_argument("name")
     add_which_engine(remove)
+    add_token_arguments(
+        actions.add_parser("token", help="manage reusable tokens for joining nodes")
+    )
+    add_bus_arguments(actions.add_parser("bus", help="list or allow the servers of the bus"))
 
 
 def run(args: argparse.Namespace) -> int:
@@ -128,6 +135,10 @@ def run(args: argparse.Namespace) -> int:
                 raise CommandError("place spread works on the engine's own machine", exit_code=2)
             paths = where
             run_errand(lambda: spread_agents(paths))
+        case "token":
+            run_token(where, args)
+        case "bus":
+            run_bus(where, args)
         case "permit":
             _check_permit(args)
             run_errand(lambda: _permit(Asking(where), args))
