@@ -380,7 +380,6 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
     ComplaintKind.REPLICA_DOWN: Meaning(
         "has exited while other replicas run",
         "read the log of the container, then start it",
-        release_may_bring=False,
         is_symptom=True,
         command="docker logs --tail 50 {name}",
         incident_after_ms=10_000,

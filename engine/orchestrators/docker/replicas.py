@@ -70,8 +70,9 @@ def _works(container: Container, halted: Collection[str]) -> bool:
 
 
 def _has_crashed(container: Container, end: End) -> bool:
+    """Check whether a container has failed for good; one that Docker restarts is judged as a crash loop."""
     state = container.state
-    has_failed = bool(state.exit_code or state.error)
+    has_failed = bool(state.exit_code or state.error) and not state.restarting
     return not container.alive and has_failed and not was_stopped(container, end)
 
 

@@ -1,5 +1,6 @@
 """Containers that Compose holds back, and the health of each replica."""
 
+import asyncio
 import os
 import signal
 import subprocess
@@ -32,13 +33,16 @@ from engine.resources.action_marks import Memory
 from engine.resources.bindings import Compose
 from engine.resources.reader import Reader
 from engine.vocabulary import OutcomeKind, RestartService, ServiceName
+from tests.until import until
 
 DOCKER = """#!{python}
-import json, pathlib, sys
+import json, pathlib, sys, time
 here = pathlib.Path(__file__).parent
 containers = json.loads((here / "containers.json").read_text())
 command, *words = sys.argv[1:]
 if command == "ps":
+    while (here / "busy").exists():
+        time.sleep(0.05)
     for it in containers:
         labels = it["Config"]["Labels"]
         row = [it["Id"], it["Name"][1:], labels["{project}"], labels["{service}"], "False"]
@@ -216,6 +220,32 @@ def test_an_exited_replica_is_a_finding_unless_somebody_stopped_it(by_hand: bool
     found = findings([running("a", 1_000), exited], {"b": End(by_hand=by_hand)}, {}, ())
 
     assert [it.kind for it in found] == ([] if by_hand else [ComplaintKind.REPLICA_DOWN])
+
+
+def test_a_replica_that_docker_restarts_is_left_to_docker() -> None:
+    looping = running("b", 1_000, Status="restarting", Restarting=True, ExitCode=1)
+
+    assert findings([running("a", 1_000), looping], {"b": End(by_hand=False)}, {}, ()) == ()
+
+
+async def test_the_last_status_is_marked_while_docker_does_not_answer(daemon: Daemon) -> None:
+    daemon.has(running("a", 1_000))
+    with closing(Memory(daemon.folder / "memory.sqlite")) as memory:
+        reader = Reader({"web": WEB}, memory, SystemClock())
+
+        def marks() -> list[bool]:
+            return [it.life.is_unconfirmed for it in reader.status.services if it.life]
+
+        reading = asyncio.create_task(reader.run())
+        try:
+            await until(lambda: marks() == [False])
+            (daemon.folder / "busy").touch()
+            await until(lambda: marks() == [True])
+            (daemon.folder / "busy").unlink()
+            await until(lambda: marks() == [False])
+        finally:
+            reading.cancel()
+            await asyncio.wait([reading])
 
 
 @pytest.fixture
