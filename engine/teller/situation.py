@@ -156,11 +156,6 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
     """What is wrong with the run's disk, …"""
     make_room: str = ""
     """… and what to do."""
-    ledger: str = ""
-    """Why the engine cannot write or follow the ledger. Empty if it can."""
-    ledger_remedy: str = ""
-    entries_missing: bool = False
-    """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
     troubles: tuple[Trouble, ...] = ()
     ended: tuple[Ended, ...] = ()
     """The incidents that ended last."""
@@ -175,6 +170,11 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
     users: Users | None = None
     """None where nobody measures it."""
     away: tuple[Away, ...] = ()
+    ledger: str = ""
+    """Why the engine cannot write or follow the ledger. Empty if it can."""
+    ledger_remedy: str = ""
+    entries_missing: bool = False
+    """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
 
 
 class Word(msgspec.Struct, frozen=True, omit_defaults=True):
