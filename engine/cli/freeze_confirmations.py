@@ -41,8 +41,8 @@ def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
         return
     print(f"NOT confirmed by: {', '.join(sorted(unconfirmed))}", flush=True)
     advice = (
-        "A node that did not confirm is down, cut off or of an older release, and may still act. "
-        "To be sure, run `main.py freeze` on it."
+        "A host that did not confirm may still act. If it is up, run `main.py freeze` on it. "
+        "A node of an older release never confirms; to be sure, stop its `join` process."
         if frozen
         else "A node that did not confirm may still be frozen. It unfreezes when it reaches the engine; "
         "check with `main.py place list`."

@@ -69,6 +69,12 @@ def node_findings(state: ScreenState) -> Iterator[Finding]:
             detail = f"{row.name} is still frozen, but the fleet is not: nothing is fixed there"
             fix = "main.py thaw" if row.reachable else f"reconnect {row.name}; it then unfreezes"
             yield Finding("node", Status.MISSING, detail, fix)
+        elif frozen and row.frozen is None and row.reachable and not row.version:
+            detail = (
+                f"{row.name} runs an older release: it cannot confirm the freeze, "
+                "and applies only an operator's"
+            )
+            yield Finding("node", Status.WARN, detail, f"main.py freeze here; upgrade {row.name}")
         elif frozen and not row.frozen:
             detail = f"the fleet is frozen, but {row.name} has not confirmed that and may still act"
             yield Finding("node", Status.WARN, detail, f"on {row.name}: main.py freeze")

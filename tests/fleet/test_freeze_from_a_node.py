@@ -66,7 +66,8 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
 
     # The third host misses the unfreeze and the next epoch.
     third.link("down")
-    assert "NOT confirmed by: m3" in engine.does("thaw")
+    # The second host is unconfirmed too if it was connected to the third host's bus server.
+    assert re.search("NOT confirmed by: .*m3", engine.does("thaw"))
     by_hand(lambda: not nodes(engine)["m3"]["reachable"], 60, "m3 to be unreachable")
     assert "m3 is still frozen" in engine.doctor()
     engine.does("place", "move", "ledger", "m2")

@@ -100,6 +100,15 @@ def test_doctor_names_a_node_that_has_not_confirmed_the_freeze(registry: NodeReg
     assert "m3 has not confirmed" in problem
 
 
+def test_doctor_asks_for_an_operators_freeze_for_an_older_node(registry: NodeRegistry) -> None:
+    report_freeze(registry, {ACTUATOR: True, M2: True})
+    registry.contact(M3, NOW_MS)
+
+    (problem,) = problems(state_of(registry, frozen=True), "node")
+
+    assert problem.startswith("m3 runs an older release")
+
+
 def test_only_a_running_monitor_or_a_heartbeat_counts_as_paging(registry: NodeRegistry) -> None:
     never = state_of(registry)
     report_info(registry, MONITOR)
