@@ -14,6 +14,7 @@ from engine.cli import CommandError
 from engine.cli.accepting import accept, forget
 from engine.cli.asking import Asking, run_errand
 from engine.cli.extras import install_elsewhere
+from engine.cli.first_operator import enrol_first
 from engine.cli.order import have_ordered, standing_of, until_next_epoch
 from engine.cli.program import PACKAGE
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
@@ -43,7 +44,7 @@ MAY = {
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what the command takes."""
     actions = parser.add_subparsers(
-        dest="action", metavar="invite|accept|list|dismiss|forget", required=True
+        dest="action", metavar="invite|accept|enrol|list|dismiss|forget", required=True
     )
     invite = actions.add_parser("invite", help="print the one line by which somebody gets a key")
     invite.add_argument("name", help="by which the log knows him: ana")
@@ -77,6 +78,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     accept.add_argument("--as", dest="engine", metavar="NAME", help="what to call the engine here")
     add_which_engine(
+        actions.add_parser("enrol", help="become the first operator of a deployment that has none")
+    )
+    add_which_engine(
         actions.add_parser("list", help="who may order what, who is invited, and whom you command")
     )
     dismiss = actions.add_parser(
@@ -92,7 +96,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Invite, accept, list, dismiss or forget.
+    """Invite, accept, enrol, list, dismiss or forget.
 
     Raises:
         CommandError: it cannot be done; the message says why, and what to do.
@@ -102,6 +106,9 @@ def run(args: argparse.Namespace) -> int:
             run_errand(lambda: accept(" ".join(args.invitation), args.engine))
         case "forget":
             forget(args.engine)
+        case "enrol":
+            where = engine_named(args)
+            run_errand(lambda: enrol_first(where))
         case "list":
             where = engine_named(args)
             run_errand(lambda: _list(where))

@@ -2,7 +2,6 @@
 
 import logging
 import sys
-import time
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -39,8 +38,9 @@ def _plain_line(_logger: object, level: str, event: EventDict) -> str:
     if event.get("event") in _FOR_PROGRAMS:
         raise structlog.DropEvent
     name = str(event.pop("event", "")).replace("_", " ")
+    at = event.pop("timestamp")
     details = ", ".join(f"{key} {value}" for key, value in event.items() if key != "process")
-    line = f"{time.strftime('%H:%M:%S')} {level}: {name}{f': {details}' if details else ''}"
+    line = f"{at} {level}: {name}{f': {details}' if details else ''}"
     # Values can come from other machines: a terminal must not interpret them.
     return "".join(it if it.isprintable() else " " for it in line)
 
@@ -79,7 +79,11 @@ def _log_as(process: str) -> None:
         _TRACEBACKS,
         structlog.processors.JSONRenderer(),
     ]
-    as_text: list[Processor] = [structlog.processors.format_exc_info, _plain_line]
+    as_text: list[Processor] = [
+        structlog.processors.TimeStamper(fmt="%H:%M:%S", utc=False),
+        structlog.processors.format_exc_info,
+        _plain_line,
+    ]
     structlog.configure(
         processors=[
             structlog.contextvars.merge_contextvars,

@@ -62,7 +62,10 @@ class Abroad(NamedTuple):
     actuator: tuple[str, int]
     """Where the actuator's port is."""
     operators: Mapping[AuthorId, bytes] = MappingProxyType({})
-    """Who gives commands from the founding on, by their public keys; none: the engine makes a key."""
+    """Who gives commands from the founding on, by their public keys; none: the engine makes a key.
+
+    If it has made one, those who are named at a later start can enrol (``engine.service.first_operator``).
+    """
 
 
 def _bus_child(paths: RunPaths, size: int) -> Child:
@@ -212,6 +215,7 @@ async def run_engine(
                 drills,
                 knock,
                 has_teller=orders is not None,
+                named_operators=abroad.operators if abroad is not None else None,
             ).run()
         finally:
             await bus.close()

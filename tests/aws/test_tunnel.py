@@ -97,7 +97,9 @@ def test_where_nobody_was_named_at_the_founding_it_is_said_that_nobody_can_invit
 ) -> None:
     unnamed = replace(prod, owner=msgspec.structs.replace(prod.owner, operators={}))
 
-    with pytest.raises(Malformed, match=r"names no operators: .* founded anew"):
+    with pytest.raises(
+        Malformed, match=r"names no operators: .* deploy apply prod; .* --do operator enrol"
+    ):
         acquaint(unnamed, HEARD, Engines(tmp_path))
 
 

@@ -32,7 +32,7 @@ def test_a_node_at_a_terminal_logs_plain_text(capsys: pytest.CaptureFixture[str]
     [
         (None, "uv tool install ours==1.2"),
         (
-            {"url": "https://me:pw@git.example/ic", "vcs_info": {"vcs": "git", "commit_id": "ab"}},
+            {"url": "https://secret@git.example/ic", "vcs_info": {"vcs": "git", "commit_id": "ab"}},
             "uv tool install 'ours @ git+https://git.example/ic@ab'",
         ),
         (

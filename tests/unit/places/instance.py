@@ -25,6 +25,7 @@ from engine.places.join_token_text import is_token, read_token
 from engine.places.membership import Papers
 from engine.process.supervisor import Supervisor
 from engine.service.agent_replacement import Replacements
+from engine.service.first_operator import FirstOperator
 from engine.service.operator_commands import BackChannel
 from engine.signing import Ed25519Signer
 from engine.stream import commands
@@ -71,6 +72,11 @@ class Instance:
         self._answers = Replacements(self.paths, self.replay, VERIFIER, nobody, clock, self._order)
         self.channel.grant = self._answers.answer
         self.channel.join = Enrolment(self.paths, self.replay, VERIFIER, clock).answer
+        self.named_operators: dict[AuthorId, bytes] = {}
+        self._first = FirstOperator(
+            self.paths, self.council, self.named_operators, clock, self._order
+        )
+        self.channel.enrol_first = self._first.answer
         self._address = "127.0.0.2:0"
 
     def _order(self, submission: Submission, payload: bytes) -> str:
@@ -97,7 +103,9 @@ class Instance:
                 epoch=1,
                 on_command=self.channel.take,
                 constitution=lambda: self.council.genesis,
-                awaited=lambda it: awaited_key(self.paths, it, SystemClock().unix_ms()),
+                awaited=lambda it: (
+                    awaited_key(self.paths, it, SystemClock().unix_ms()) or self._first.key_of(it)
+                ),
             ),
             serve_freeze_socket(self.paths.swarm_socket, self._answers.answer),
         ):
