@@ -52,6 +52,7 @@ from engine.process.wall_clock import heed_wall_clock
 from engine.projection import Projection
 from engine.service.agent_replacement import Replacements
 from engine.service.commit_naming import CommitNaming
+from engine.service.first_operator import FirstOperator
 from engine.service.housekeeping import Housekeeping
 from engine.service.incident_logs import IncidentLogs
 from engine.service.message_trace import Trace
@@ -83,6 +84,7 @@ from engine.telemetry.tape import Tape
 from engine.vocabulary import (
     ActedAlone,
     AgentId,
+    AuthorId,
     Convicted,
     Entry,
     Frozen,
@@ -129,6 +131,7 @@ class Engine:
         knock: Knock | None = None,
         *,
         has_teller: bool = False,
+        named_operators: Mapping[AuthorId, bytes] | None = None,
     ) -> None:
         """Open the engine's copy of the ledger and fold what it holds.
 
@@ -179,6 +182,10 @@ class Engine:
         self._back_channel.grant = self._replacements.answer
         self._back_channel.read = Readings(paths, self._replay, verifier, clock).answer
         self._back_channel.join = Enrolment(paths, self._replay, verifier, clock).answer
+        self._first_operator = FirstOperator(
+            paths, self._council, named_operators or {}, clock, self._back_channel.bring_in
+        )
+        self._back_channel.enrol_first = self._first_operator.answer
         self._own_eyes = OwnEyes(paths, lambda: self._council.genesis, clock)
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
@@ -219,7 +226,10 @@ class Engine:
                     listen=self._listen,
                     metrics=self._metrics,
                     constitution=lambda: self._council.genesis,
-                    awaited=lambda it: awaited_key(self._paths, it, self._clock.unix_ms()),
+                    awaited=lambda it: (
+                        awaited_key(self._paths, it, self._clock.unix_ms())
+                        or self._first_operator.key_of(it)
+                    ),
                 ) as hub,
                 serve_freeze_socket(self._paths.swarm_socket, self._replacements.answer),
                 asyncio.TaskGroup() as tasks,

@@ -13,6 +13,7 @@ import structlog
 from engine.actuator import freeze_socket
 from engine.actuator.answer import Answer, read_answer, refusal
 from engine.clock import Clock
+from engine.cluster import first_operator
 from engine.cluster.constitution import amendments_of
 from engine.cluster.next_epoch import AGAIN
 from engine.codec import Malformed, decode
@@ -81,6 +82,8 @@ class BackChannel:
         """Answers his wish to have something read here."""
         self.join: Callable[[bytes], Answer] | None = None
         """Answers machines that want to be places of the swarm."""
+        self.enrol_first: Callable[[bytes], Answer] | None = None
+        """Answers the first operator of a deployment that has none."""
 
     def close(self) -> None:
         """Give up what is still on its way."""
@@ -96,8 +99,11 @@ class BackChannel:
         if command.about == WISH:
             answer = read_answer(self.grant(command.payload))
             return Reply(command.id, accepted=not answer.refused, reason=answer.words)
-        if command.about == joining.ABOUT and self.join is not None:
-            answer = self.join(command.payload)
+        enrol = {joining.ABOUT: self.join, first_operator.ABOUT: self.enrol_first}.get(
+            command.about
+        )
+        if enrol is not None:
+            answer = enrol(command.payload)
             return Reply(command.id, accepted=not answer.refused, reason=answer.words)
         if command.about == READING and self.read is not None:
             answer = await self.read(command.payload)

@@ -99,8 +99,9 @@ def _person(place: Environment, engines: Engines) -> AuthorId:
     if place.emulated:
         return AuthorId(user)
     nobody = (
-        f"; {ACCOUNTS_FILE.name} names no operators: if it was founded so, nobody does, and only a swarm "
-        "that is founded anew lets you in (docs/aws.md)"
+        f"; {ACCOUNTS_FILE.name} names no operators: if it was founded so, nobody can invite you. Then write "
+        f'operators = {{ {user} = "{key}" }} into [{place.name}] there, and run: main.py deploy apply '
+        f"{place.name}; main.py deploy screens {place.name} --do operator enrol"
     )
     raise Malformed(
         f"nobody at {place.name} knows your key yet. Who commands there invites you: main.py deploy screens "
