@@ -116,7 +116,8 @@ class Library:
         if (failed := self._past.failed) is not None:
             # Nobody knows how it went on after the end of a copy.
             last_ms = now_ms if self._past.is_copy else 0
-            return Served(tuple((it[0], it[1] or last_ms) for it in failed), ((0, last_ms),))
+            first_ms = min([self._past.began_ms, *(it[0] for it in failed)])
+            return Served(tuple((it[0], it[1] or last_ms) for it in failed), ((first_ms, last_ms),))
         try:
             served = served_in((it for _, it in read_sightings(self._sightings)), now_ms)
         except Malformed:

@@ -1,5 +1,6 @@
 """Users count as unaffected only if measurements cover the period. Anything else is no data."""
 
+from datetime import UTC
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,8 @@ from msgspec.structs import replace
 
 from engine.account.felt import CALM_MS, Feeling, failing_now
 from engine.account.model import Beside, Felt
+from engine.answering.first_line import of_service
+from engine.answering.question import Question
 from engine.answering.users import Served
 from engine.postmortem.model import Postmortem
 from engine.postmortem.past import Past
@@ -173,3 +176,12 @@ def test_measurements_of_a_part_of_an_incident_do_not_clear_it() -> None:
 
     assert not Served(measured=((BEGAN_MS + 590_000, FETCHED_MS),)).knows(row, FETCHED_MS)
     assert Served(measured=((BEGAN_MS - 1, FETCHED_MS),)).knows(row, FETCHED_MS)
+
+
+def test_an_answer_names_the_time_without_data() -> None:
+    question = replace(Question(""), since_ms=BEGAN_MS, when="today")
+    served = Served(measured=((BEGAN_MS, BEGAN_MS + 600_000),))
+
+    answer = of_service(question, served, (), UTC, FETCHED_MS)
+
+    assert answer.endswith("in 10 min of data; there is no data for the other 50 min.")
