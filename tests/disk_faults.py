@@ -63,15 +63,6 @@ class FaultyDisk:
     def repair(self) -> None:
         self._fault = None
 
-    @contextmanager
-    def paused(self) -> Generator[None]:
-        """Neither count nor fail the writes of a test's own checks."""
-        fault, self._fault = self._fault, None
-        try:
-            yield
-        finally:
-            self._fault = fault
-
     def each_write(self, step: int = 1) -> Iterator[int]:
         """Yield 0, ``step`` and so on, until a round ends without having reached its failing write."""
         for after in count(0, step):

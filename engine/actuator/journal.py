@@ -4,11 +4,14 @@ SQLite with synchronous=FULL: what a call returned has survived a SIGKILL at any
 """
 
 import sqlite3
+from collections import deque
+from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
+import structlog
 
 from engine.actuator.orders_and_limits import Conditions, Order, steps_of
 from engine.cluster.certificate import certificate_digest
@@ -22,6 +25,10 @@ MAX_STEPS = 10_000
 """The newest are kept; an older one is long over, and nobody undoes it any more."""
 MAX_COUNTER = (1 << 63) - 1
 """The largest integer that SQLite keeps."""
+MAX_UNSAVED_FREEZES = 64
+"""Freezes that are remembered as applied while the journal cannot be written."""
+
+log = structlog.get_logger()
 
 
 class Progress(StrEnum):
@@ -92,6 +99,8 @@ class Journal:
             if is_disk_error(error):
                 raise Malformed(disk_error_message(path, error)) from None
             raise Malformed(f"{path}: no journal: {error}; restore it from a backup") from None
+        self._unsaved: FreezeState | None = None
+        self._unsaved_words: deque[bytes] = deque(maxlen=MAX_UNSAVED_FREEZES)
 
     def close(self) -> None:
         """Close the file."""
@@ -193,12 +202,15 @@ class Journal:
     @property
     def frozen(self) -> bool:
         """Whether an operator has stopped all automation."""
-        (frozen,) = self._db.execute("SELECT frozen FROM freeze").fetchone()
-        return bool(frozen)
+        return self.freeze_state.frozen
 
     @property
     def freeze_state(self) -> FreezeState:
-        """The freeze state as other nodes are to see it."""
+        """The freeze state as other nodes are to see it. Reading it retries a freeze that is not stored yet."""
+        with suppress(sqlite3.OperationalError):
+            self._save_freeze()
+        if self._unsaved is not None:
+            return self._unsaved
         frozen, counter, signed = self._one(
             "SELECT frozen, counter, (SELECT signed FROM signed_freeze) FROM freeze"
         )
@@ -209,24 +221,45 @@ class Journal:
 
         False, and nothing changed, when it was obeyed before and was thawed since: the log keeps every
         freeze, and whoever reads it must not stop automation with an operator's old word.
+
+        A freeze also takes effect if the disk fails. It is then kept in memory until it can be stored.
         """
         if not self.frozen and self._one("SELECT 1 FROM freezes WHERE word=?", word):
             return False
         before = self.freeze_state
-        if not before.frozen or counter > before.counter:
-            self._db.execute("INSERT OR REPLACE INTO signed_freeze VALUES (1, ?)", (signed,))
-        self._db.execute(
-            "UPDATE freeze SET frozen=1, counter=MAX(counter, ?)", (min(counter, MAX_COUNTER),)
-        )
-        # After it: of a word that a crash cut short, nobody knows, and it takes when it is said again.
-        self._db.execute("INSERT OR IGNORE INTO freezes VALUES (?)", (word,))
+        if before.frozen and counter <= before.counter:
+            signed = before.signed
+        self._unsaved = FreezeState(True, max(before.counter, min(counter, MAX_COUNTER)), signed)
+        self._unsaved_words.append(word)
+        try:
+            self._save_freeze()
+        except sqlite3.OperationalError as error:
+            log.error("freeze_not_stored", why=str(error))
         return True
+
+    def _save_freeze(self) -> None:
+        if self._unsaved is None:
+            return
+        with self._db:
+            self._db.execute("BEGIN IMMEDIATE")
+            self._db.execute(
+                "INSERT OR REPLACE INTO signed_freeze VALUES (1, ?)", (self._unsaved.signed,)
+            )
+            self._db.execute("UPDATE freeze SET frozen=1, counter=?", (self._unsaved.counter,))
+            words = [(word,) for word in self._unsaved_words]
+            self._db.executemany("INSERT OR IGNORE INTO freezes VALUES (?)", words)
+        self._unsaved = None
+        self._unsaved_words.clear()
 
     def thaw(self, counter: int) -> bool:
         """Resume; False, and nothing changed, when ``counter`` is not newer than the last word's.
 
         Operators count in Unix milliseconds, so that their words have one order among them all.
+
+        Raises:
+            sqlite3.Error: the write failed, and the actuator stays frozen.
         """
+        self._save_freeze()
         changed = self._db.execute(
             "UPDATE freeze SET frozen=0, counter=? WHERE counter < ?",
             (min(counter, MAX_COUNTER), min(counter, MAX_COUNTER)),

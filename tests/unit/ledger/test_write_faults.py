@@ -324,21 +324,39 @@ async def test_the_actuator_acts_once_and_reports_it(
 
 
 @each_fault
-def test_a_freeze_or_unfreeze_that_was_confirmed_is_on_the_disk(
+def test_a_freeze_takes_effect_at_once_and_is_stored_when_the_disk_allows(
     tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
     for after in disk.each_write():
         path = new_file(tmp_path, after)
         with closing(ActuatorJournal(path)) as journal:
             disk.fail(fault, after)
-            commands = {True: partial(journal.freeze, 1, b"a"), False: partial(journal.thaw, 2)}
-            for frozen, command in commands.items():
-                if not succeeds(command):
-                    disk.repair()
-                    assert command()
-                with disk.paused(), closing(ActuatorJournal(after_crash(path))) as stored:
-                    assert journal.frozen == stored.frozen == frozen
+            assert journal.freeze(1, b"digest", b"signed")
+            assert journal.frozen
             disk.repair()
+
+            assert journal.freeze_state == (True, 1, b"signed")
+            with closing(ActuatorJournal(after_crash(path))) as stored:
+                assert stored.freeze_state == journal.freeze_state
+                assert stored.thaw(2)
+                assert not stored.freeze(1, b"digest")
+
+
+@each_fault
+def test_an_unfreeze_takes_effect_only_once_it_is_stored(
+    tmp_path: Path, disk: FaultyDisk, fault: Fault
+) -> None:
+    for after in disk.each_write():
+        path = new_file(tmp_path, after)
+        with closing(ActuatorJournal(path)) as journal:
+            disk.fail(fault, after)
+            journal.freeze(1, b"digest")
+            is_unfrozen = succeeds(partial(journal.thaw, 2))
+            disk.repair()
+
+            assert journal.frozen != is_unfrozen
+            with closing(ActuatorJournal(after_crash(path))) as stored:
+                assert stored.frozen != is_unfrozen
 
 
 # --- the notifier ---------------------------------------------------------------------------------
