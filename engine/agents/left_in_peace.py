@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from engine.agents.check_causes import restart_cannot_fix
 from engine.cluster.fleet_manifest import Manifest
-from engine.life import ON_DEMAND, STARTS, State, View, Who
+from engine.life import ON_DEMAND, START_OUTAGE_MS, STARTS, State, View, Who
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import (
     Adjust,
@@ -26,6 +26,8 @@ AFTER_MS = 3_000
 """So long after a service is back its callers' pools and our own questions may still have to find that out."""
 REMEMBERED_MS = 60_000
 """Longer than any sense looks back at what it has counted."""
+RECOVERS_MS = 20_000
+"""After a start that took long enough to open an incident, the agents need this long to see the recovery."""
 STATUS_LATE_MS = 2_500
 """Agents request the status once a second."""
 TRIES_MS = 30_000
@@ -163,6 +165,9 @@ def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
         return f"it is {ON_DEMAND}"
     if isinstance(action, RollBack) and view.erring_ms and view.is_overdue(now_ms):
         return ""  # It has started, and fails.
+    was_slow = view.worked_ms - (view.down_ms or view.life.since_ms) >= START_OUTAGE_MS
+    if was_slow and view.life.state in STARTS and now_ms - view.serving_ms < RECOVERS_MS:
+        return "it has only just finished a slow start"
     state = view.life.state if view.is_in_grace(now_ms) else view.state(now_ms)
     is_nobodys = state is State.RESTARTED and view.life.by is Who.UNKNOWN
     return _WHY_LEFT.get(State.STARTING if is_nobodys else state, "")

@@ -206,7 +206,8 @@ def _at_work(name: str, window: SlidingWindow, now_ms: int) -> str:
     if view is None or not window.knows_status(name, now_ms):
         return ""
     if view.life.state is State.STOPPED:
-        return f"stopped: {view.life.hold}" if view.life.hold else "stopped by somebody"
+        by_upgrade = view.life.by is Who.DEPLOYMENT and view.life.hold
+        return f"stopped: {view.life.hold}" if by_upgrade else "stopped by somebody"
     if view.life.hold is Hold.DEPLOYMENT and view.life.state in STARTS and not view.life.up_ms:
         return _AT_WORK[Who.DEPLOYMENT]
     return _AT_WORK.get(view.life.by, "") if view.is_coming(now_ms) else ""

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.mind import Mind, Now
-from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.council import IncidentStatus
 from engine.life import ON_DEMAND, Course, Hold, Phase, follow
 from engine.orchestrators.docker.replicas import findings
@@ -99,6 +99,7 @@ class Site:
                     look.alive,
                     Generation(look.pid, look.started_ms, "1"),
                     look.exit,
+                    look.past,
                     complaints=look.complaints,
                     life=replace(course.life, hold=hold),
                 )
@@ -190,6 +191,17 @@ def test_errors_after_a_start_open_an_incident_at_once(status: int, is_outage: b
     site.run(12, site.restarted(), failing=True, health=f"HTTP status {status}")
 
     assert (bool(site.statuses), site.plans) == (is_outage, [])
+
+
+@pytest.mark.parametrize("seconds", range(31, 44, 4))
+def test_a_slow_release_that_comes_up_during_its_incident_is_left_alone(seconds: int) -> None:
+    site = Site()
+    look = replace(site.restarted(), past=(ReleaseChange("0", 1), ReleaseChange("1", site.now_ms)))
+    site.run(seconds, look, failing=True)
+    site.run(30, look)
+
+    assert site.plans == []
+    assert not site.court.council.open_incidents
 
 
 def test_a_start_that_is_usually_slow_opens_nothing() -> None:
