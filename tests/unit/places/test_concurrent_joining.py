@@ -2,27 +2,30 @@
 
 import asyncio
 import re
+import sys
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 from engine.bus.server import own_server
-from engine.cli import CommandError, join
+from engine.cli import CommandError, join, joining
 from engine.cli.asking import Asking
 from engine.clock import SystemClock
 from engine.cluster.constitution import amendments_of
 from engine.codec import Malformed
-from engine.places.enrolment import await_machine, server_at
+from engine.places import hosting
+from engine.places.enrolment import await_machine, host_at, reported_cpu_s, server_at
 from engine.places.join_token_text import node_name_of, read_token
 from engine.places.joining import Awaited, Found
 from engine.places.membership import Papers
+from engine.process.supervisor import Child
 from engine.signing import Ed25519Signer
 from engine.stream.invitation import Invitation
 from engine.stream.outside import outside_of
-from engine.vocabulary import Frozen, Policy
+from engine.vocabulary import AgentId, Frozen, Policy
 from main import make_parser
-from tests.court import OPERATOR, OTHER_OPERATOR
+from tests.court import COMMUNICATION, OPERATOR, OTHER_OPERATOR
 from tests.unit.places.instance import Instance
 from tests.until import until
 
@@ -264,3 +267,55 @@ def test_a_node_is_named_after_its_host(host_name: str, name: str) -> None:
 def test_a_host_without_a_name_is_told_to_give_one(host_name: str) -> None:
     with pytest.raises(Malformed, match="--name"):
         node_name_of(host_name)
+
+
+async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
+    instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def found_here(papers: Papers, *_: object) -> Found:
+        papers.paths.settings.write_text('name = "web"\n[[service]]\nname = "nginx"\n')
+        return joining.what_runs(papers.paths.settings, papers.known.person)
+
+    async def run(host_name: str, *words: str) -> int:
+        monkeypatch.setattr(joining.socket, "gethostname", lambda: host_name)
+        args = ["join", "--token-file", str(file), "--no-start", *words]
+        return await asyncio.to_thread(join.run, make_parser("join").parse_args(args))
+
+    monkeypatch.setattr(joining, "_found_here", found_here)
+    monkeypatch.setattr(joining, "place_folder", lambda swarm: instance.folder / "node" / swarm)
+    file = instance.folder / "token"
+    async with instance.running():
+        with pytest.raises(CommandError, match=r"--token-file: .*No such file"):
+            await run("web1")
+        token = await new_token(instance, capsys)
+        file.write_text(token[:-9])
+        with pytest.raises(CommandError, match="place token create"):
+            await run("web1")
+        file.write_text(token + "\n")
+
+        assert await run("Web1.example.com") == await run("renamed") == 0
+
+        with pytest.raises(CommandError, match=r"has joined as web1.*main.py leave"):
+            await run("web1", "--name", "web2")
+    assert instance.nodes_by_service() == {"nginx": "web1"}
+
+
+async def test_a_node_reports_the_cpu_time_of_a_new_agent(
+    instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class BusyHosting(hosting.Hosting):
+        def _child(self, agent: AgentId, generation: int) -> Child:
+            spins = "import time\nwhile time.process_time() < 1.2: pass\ninput()"
+            return Child(agent, [sys.executable, "-c", spins], instance.folder / "agent.err")
+
+    monkeypatch.setattr(hosting, "REPORT_EVERY_S", 0.3)
+    async with instance.running():
+        papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
+        host_at(instance.paths, "web1", {COMMUNICATION: 1})
+        node = BusyHosting(papers, SystemClock())
+        try:
+            await node.follow(await papers.ask(Found(), SystemClock().unix_ms()))
+
+            await until(lambda: reported_cpu_s(instance.paths, COMMUNICATION, 1) == 1, 90)
+        finally:
+            await node.stop()
