@@ -122,7 +122,7 @@ class Library:
             served = served_in((it for _, it in read_sightings(self._sightings)), now_ms)
         except Malformed:
             served = Served()
-        return served.with_failures(bad for row in rows for bad in self._past.probes(row.key).bad)
+        return served.with_probes([(row, self._past.probes(row.key)) for row in rows])
 
     def _groups(self) -> Mapping[str, Collection[str]]:
         """Services by the namespace or the project that they run in, as people call them together."""

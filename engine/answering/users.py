@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from engine.account.felt import CALM_MS, LEAST_PERMILLE, MOST_GAP_MS, failing_now
 from engine.cluster.fleet_manifest import CallSpec, Manifest
 from engine.postmortem.impact import Bad
+from engine.postmortem.probe_evidence import ProbeEvidence
 from engine.stream.past import PastIncident
 from engine.stream.state import LinkRow, ScreenState
 from engine.vocabulary import ServiceName
@@ -39,8 +40,10 @@ class Served(msgspec.Struct, frozen=True):
             for began_ms, ended_ms in self.measured
         )
 
-    def with_failures(self, spans: Iterable[Bad]) -> "Served":
-        """Return this with those of ``spans`` added that overlap no known failure."""
+    def with_probes(self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]) -> "Served":
+        """Return this with the probe results that the ledger has for ``incidents`` added."""
+        spans = (bad for _, probes in incidents for bad in probes.bad)
+        covered = ((it.opened_ms, it.closed_ms) for it, probes in incidents if probes.is_complete)
         new = [
             it
             for it in spans
@@ -48,7 +51,7 @@ class Served(msgspec.Struct, frozen=True):
                 began <= it[1] and it[0] <= (ended or FOREVER_MS) for began, ended in self.bad
             )
         ]
-        return Served(_merged((*self.bad, *new)), _merged((*self.measured, *new)))
+        return Served(_merged((*self.bad, *new)), _merged((*self.measured, *new, *covered)))
 
     def within(self, since_ms: int, until_ms: int) -> "Served":
         """The part of it that lies between two moments; 0 stands for no end."""

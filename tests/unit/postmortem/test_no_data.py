@@ -178,6 +178,19 @@ def test_measurements_of_a_part_of_an_incident_do_not_clear_it() -> None:
     assert Served(measured=((BEGAN_MS - 1, FETCHED_MS),)).knows(row, FETCHED_MS)
 
 
+@pytest.mark.parametrize("probes_succeed", [True, False, None])
+def test_answers_use_the_probe_results_in_the_ledger(
+    tmp_path: Path, *, probes_succeed: bool | None
+) -> None:
+    past = Past(played((60, probes_succeed)).store(tmp_path), tmp_path / "cache")
+    (row,) = past.all()
+
+    served = Served().with_probes([(row, past.probes(row.key))])
+
+    assert served.knows(row, FETCHED_MS) is (probes_succeed is not None)
+    assert bool(served.bad) is (probes_succeed is False)
+
+
 def test_an_answer_names_the_time_without_data() -> None:
     question = replace(Question(""), since_ms=BEGAN_MS, when="today")
     served = Served(measured=((BEGAN_MS, BEGAN_MS + 600_000),))
