@@ -57,7 +57,8 @@ class Player:
         """
         async with asyncio.TaskGroup() as group:
             visitors = group.create_task(self._visitors.run())
-            await self._wait(lambda: bool(self._visitors.since(0)), READY_TIMEOUT_S)
+            # Discovery reads open connections, so every kind of visit must have happened.
+            await self._recover(0.0)
             send(Progress("connecting"))
             async with self._product.running():
                 send(Progress("starting the engine"))

@@ -81,7 +81,10 @@ class FleetRunner:
         async with self._script(command, {"OUT": str(out)}, out / "run.log", pipe=True) as process:
             assert process.stdout is not None
             async for line in process.stdout:
-                message = _MESSAGES.decode(line)
+                try:
+                    message = _MESSAGES.decode(line)
+                except msgspec.DecodeError:  # Output of a script or a library.
+                    message = Progress(line.decode(errors="replace").strip())
                 if isinstance(message, Progress):
                     self._report(message.text)
                     continue

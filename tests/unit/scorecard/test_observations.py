@@ -1,0 +1,44 @@
+"""The scorecard reads what the product really writes. A field that it missed would pass as quiet."""
+
+from pathlib import Path
+
+import pytest
+
+import main
+from engine.service.replay import read_recording
+from engine.stream.state import TimelineEntry
+from engine.teller.event import body_of
+from engine.teller.message import Message, Stage
+from engine.teller.way import Act, Letter
+from lab.scorecard.observations import Observations
+
+LEDGER = Path(__file__).parents[3] / "assets" / "incidents" / "kill-payments" / "ledger.sqlite"
+
+
+def test_a_recorded_incident_gives_its_action_and_its_diagnosis(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    state, seen = read_recording(LEDGER).frames[-1].state, Observations()
+    for entry in state.timeline:
+        seen.add_entry(state.incident.key, entry)
+    listing = tmp_path / "list.json"
+    assert main.main(["incident", "list", "--ledger", str(LEDGER), "--json", str(listing)]) == 0
+    seen.add_diagnoses(listing.read_bytes())
+    (incident,) = seen.incidents.values()
+    assert (incident.service, incident.kind, incident.is_open) == ("payments", "crash", False)
+    assert [action.service for action in seen.actions] == ["payments"]
+
+
+@pytest.mark.parametrize(("outcome", "count"), [("done", 1), ("unknown", 1), ("not-done", 0)])
+def test_an_action_counts_unless_it_is_known_not_to_have_happened(outcome, count):
+    seen = Observations()
+    seen.add_entry("a#1", TimelineEntry(1_000, 1, "acted", "actuator", "", outcome))
+    assert len(seen.actions) == count
+
+
+@pytest.mark.parametrize("stage", Stage)
+def test_a_webhook_counts_unless_its_incident_is_over(stage):
+    seen = Observations()
+    letter = Letter(Act.OPEN, Message("m", "shop", stage, "", keys=("a#1",)), "id")
+    seen.add_webhook(body_of(letter, 1_000), at=1.0)
+    expected = [] if stage is Stage.OVER else [("a#1",)]
+    assert [it.incidents for it in seen.notifications] == expected
