@@ -20,7 +20,7 @@ sql -e "create database wordpress; create user wordpress@'%' identified by 'wp-s
 curl -fsS --retry 5 -o /dev/null 'http://127.0.0.1/wp-admin/install.php?step=2' \
   --data 'weblog_title=Garden+Notes&user_name=anna&admin_password=a-long-secret&admin_password2=a-long-secret&pw_weak=1&admin_email=anna%40example.org&blog_public=0&language='
 php $F/posts.php www
-curl -fsSL http://127.0.0.1/ | grep -q 'Note 50'
+curl -fsSL http://127.0.0.1/ | grep -c 'Note 50'
 kill $!
 wait $!
 find log -type f -delete
