@@ -95,6 +95,8 @@ class Player:
                 late_approval_requests=sum(at > end for at in seen.approval_requests),
             )
             send(Played(scene.name, recording))
+            with (self._directory / "visits.jsonl").open("ab") as log:
+                log.write(msgspec.json.Encoder().encode_lines(self._visitors.since(now)))
 
     async def _record(self, scene: Scene, recording: Recording) -> Recording:
         """Start the scene and observe it until its score is settled."""

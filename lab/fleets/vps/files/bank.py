@@ -1,4 +1,4 @@
-"""A third-party API. It delays its answer to PATH by the seconds in the file /run/outside/PATH."""
+"""A third-party API. It holds back its answer to PATH while the file /run/outside/PATH exists."""
 
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -9,9 +9,11 @@ class BankHandler(BaseHTTPRequestHandler):
     """Answers every request with an exchange rate."""
 
     def do_GET(self) -> None:
-        """Send the rate after the configured delay."""
-        delay = Path("/run/outside") / Path(self.path).name
-        time.sleep(float(delay.read_text()) if delay.is_file() else 0.02)
+        """Send the rate once the marker file is gone."""
+        marker = Path("/run/outside") / Path(self.path).name
+        time.sleep(0.02)
+        while marker.is_file():
+            time.sleep(0.5)
         body = b'{"USD": 1.09}'
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))
