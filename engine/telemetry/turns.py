@@ -46,6 +46,8 @@ MISSED_MS = 1_000
 """Who comes so much too late to his turn leaves it out: the next one's may have begun."""
 STOOD_STILL_MS = 1_000
 """Between two looks at the clock; whoever slept through more of it did not wait meanwhile."""
+FIRST_ROUND_APART_MS = 750
+"""Between the first requests of two processes that start together."""
 FOLLOW_UPS = 6
 """Requests after a failure and a good retry. If half of all requests fail, two of them fail in 9 cases of 10."""
 FOLLOW_UP_EVERY_MS = 750
@@ -142,7 +144,7 @@ class Visits:
         # Not all addresses at once.
         self._offset_ms = crc32(address.encode()) % (CALM_EVERY * TURN_MS)
         self._new = list(questions)
-        """What has not been answered yet; each turn begins with it."""
+        """What has not been answered yet; it is asked first."""
         self._is_new = True
         """Whether nothing has."""
         self._well: set[str] = set()
@@ -156,6 +158,7 @@ class Visits:
         """Set while the visit consists of follow-up requests."""
         self._users_page = first if of_users else None
         self._was_in_question = False
+        self._first_round_ms: int | None = None
         self._turns = 0
         """That this process has used; an agent, since something is wrong."""
         self._numbers = 0
@@ -170,7 +173,7 @@ class Visits:
         """
         self._sleep_through(now_ms)
         effects = list(self._wait(now_ms, in_question=bool(in_question)))
-        question = self._due(wall_ms, in_question)
+        question = self._due(wall_ms, in_question) or self._first_round(now_ms)
         is_in_question = self._users_page in in_question
         if self._only_looks and is_in_question and not self._was_in_question:
             question = self._users_page  # The first notification should have the probe's reason.
@@ -283,6 +286,15 @@ class Visits:
         if is_odd:  # Not all agents begin with the same one.
             return urgent[(rounds + self._place.number) % len(urgent)]
         return self._order[turn // CALM_EVERY % len(self._order)]
+
+    def _first_round(self, now_ms: int) -> str | None:
+        """Return a question that this process has never asked, without waiting for a turn.
+
+        Only what has answered well can open an incident, so every process needs its first answers soon.
+        """
+        if self._first_round_ms is None:
+            self._first_round_ms = now_ms + self._place.number * FIRST_ROUND_APART_MS
+        return self._new[0] if self._new and now_ms >= self._first_round_ms else None
 
     def _is_mine(self, turn: int, *, is_calm: bool) -> bool:
         """Whether this process uses a turn."""

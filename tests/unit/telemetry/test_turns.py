@@ -162,3 +162,10 @@ def test_an_address_is_a_host_and_a_port() -> None:
 
     assert {address_of(it) for it in same} == {"127.0.0.1:80"}
     assert address_of("https://shop.example.com/") == "shop.example.com:443"
+
+
+def test_each_agent_asks_every_question_within_seconds_of_its_start() -> None:
+    urls = [f"{PAGE}{it}" for it in range(3)]
+    swarm = Swarm(1, questions=urls).run(5)
+
+    assert len({(place, url) for _, place, url in swarm.asked if place < 5}) == 5 * len(urls)
