@@ -314,8 +314,8 @@ class Sources:
             # Any holder of the shared token can send the same forgery to every agent's port.
             shared = self._sent_with_shared_token.take(MOST_AT_ONCE)
             self._direct_with_shared_token.note(shared, now_ms)
-            copied = self._relayed.take(MOST_AT_ONCE)
-            copied = self._direct_with_shared_token.without(copied, now_ms)
+            relayed = self._relayed.take(MOST_AT_ONCE)
+            copied = self._direct_with_shared_token.without(relayed, now_ms)
             copied = self._direct.without((*shared, *copied), now_ms)
             self._drained.set()
             self.hear([*self.intake.take(MOST_AT_ONCE), *sent], now_ms, copied)

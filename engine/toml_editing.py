@@ -10,9 +10,8 @@ from tomlkit.exceptions import TOMLKitError
 from tomlkit.items import InlineTable, Item, String, Table
 
 from engine.codec import Malformed
-from engine.toml_files import parsed
+from engine.toml_files import BOM, parsed, styled_like
 
-BOM = "\ufeff"
 Row = MutableMapping[str, Any]
 
 
@@ -51,13 +50,6 @@ class EditableToml:
 
     def _plain(self) -> str:
         return "".join(it.as_string() for it in self.sections)
-
-
-def styled_like(text: str, original: str) -> str:
-    """Return ``text`` with the byte-order mark and the line endings of ``original``."""
-    plain = text.removeprefix(BOM).replace("\r\n", "\n")
-    is_crlf = 2 * original.count("\r\n") > original.count("\n")
-    return BOM * original.startswith(BOM) + (plain.replace("\n", "\r\n") if is_crlf else plain)
 
 
 def string_like(value: str, original: object) -> String:

@@ -12,6 +12,7 @@ from engine.codec import Malformed
 from engine.files import replace_file
 from engine.text_encoding import encoding_of
 
+BOM = "\ufeff"
 MAX_BYTES = 1 << 20
 """A fleet of 512 services, with two kilobytes for each and its calls."""
 MAX_PARTS = 1 << 16
@@ -56,8 +57,6 @@ def replace_toml(path: Path, text: str) -> None:
     Raises:
         OSError: it cannot be written.
     """
-    from engine.toml_editing import styled_like  # Loads tomlkit, which readers do not need.
-
     try:
         with path.open("rb") as file:
             start, mode = file.read(MAX_BYTES), stat.S_IMODE(path.stat().st_mode)
@@ -67,6 +66,13 @@ def replace_toml(path: Path, text: str) -> None:
     encoding = encoding_of(start)  # Its codec writes the byte-order mark.
     styled = styled_like(text, start.decode(encoding, errors="replace"))
     replace_file(path, styled.encode(encoding), mode=mode)
+
+
+def styled_like(text: str, original: str) -> str:
+    """Return ``text`` with the byte-order mark and the line endings of ``original``."""
+    plain = text.removeprefix(BOM).replace("\r\n", "\n")
+    is_crlf = 2 * original.count("\r\n") > original.count("\n")
+    return BOM * original.startswith(BOM) + (plain.replace("\n", "\r\n") if is_crlf else plain)
 
 
 @uncollected()

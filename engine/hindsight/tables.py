@@ -77,7 +77,7 @@ _OF_ZONE = re.compile(
 _HAS_ZONE = re.compile(r"(?:Z|[+-]\d\d:?\d\d|[A-Z]{3,4})$")
 _ABBREVIATION = re.compile(r"[A-Z]{2,4}T|\w+/[\w/+-]+")
 _NOT_PRODUCTION = re.compile(
-    r"(?:^|_)(?:stag(?:e|ing)|stg|dev(?:elop(?:ment)?)?|test(?:ing)?|qa|uat|sandbox|preview|review"
+    r"(?:^|_)(?:stag(?:e|ing)|stg|dev|develop|development|test(?:ing)?|qa|uat|sandbox|preview|review"
     r"|integration|acceptance|(?:pre|non)_?prod(?:uction)?)\d*(?:_|$)"
 )
 _NEVER_DEPLOYED = frozenset({"skipped", "queued", "pending", "waiting", "blocked", "rejected"})

@@ -102,7 +102,7 @@ class Accounts:
                 account.planned_ms += time.step_ms if account.planned_ms else 0
         self.ordered(happenings, time.at_ms)
         for it in happenings:
-            if it.kind in ("opened", "closed") and it.incident in self.found:
+            if it.kind in ("opened", "closed") and it.incident and it.incident in self.found:
                 self.found[it.incident].times_observed &= time.is_observed
 
     def since(self, since_ms: int) -> list[Account]:

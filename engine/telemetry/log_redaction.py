@@ -48,7 +48,7 @@ _ASSIGNED = re.compile(
     rf"(?P<head>(?:(?P<secret>{_CREDENTIAL_NAME})|{_PERSONAL_NAME})"
     # ``key=v``, ``"key": v``, ``:key => v``, and the pairs ``("key", "v")`` and ``key "v"``.
     r"""(?:(?:\\*["'])?\]?[ \t]*(?:=>|:=|==?|:(?!:)|%3[DA])[ \t]*|\\*["'], ?(?=\\*["'])))"""
-    rf"(?P<value>[bu]?(?:{_QUOTED})|\[[^\]\n]*\]?|\{{[^}}\n]*\}}?|{_BARE})",
+    rf"(?P<value>[ub]?(?:{_QUOTED})|\[[^\]\n]*\]?|\{{[^}}\n]*\}}?|{_BARE})",
     re.MULTILINE,
 )
 _NOT_SECRET = re.compile(

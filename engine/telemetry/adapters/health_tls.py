@@ -77,8 +77,8 @@ def _context(trust: Trust, _modified_ns: int) -> ssl.SSLContext:
 
 def tls_reason(error: BaseException) -> str:
     """Return the reason if a TLS failure caused ``error``, or else an empty string."""
-    cause: BaseException | None = error
-    while cause is not None and cause.__cause__ is not None:
+    cause = error
+    while cause.__cause__ is not None:
         cause = cause.__cause__
     if isinstance(cause, ssl.SSLCertVerificationError):
         return _REASONS.get(cause.verify_code, probe_failures.CERTIFICATE_UNTRUSTED)

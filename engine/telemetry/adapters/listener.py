@@ -290,7 +290,8 @@ class _Handler(web.RequestHandler):
 
     def __init__(self, server: web.Server, report: Callable[[str], None]) -> None:
         loop = asyncio.get_running_loop()
-        super().__init__(server, loop=loop, access_log=None, auto_decompress=False)
+        # aiohttp documents None as "no access log", and its annotation omits that.
+        super().__init__(server, loop=loop, access_log=None, auto_decompress=False)  # type: ignore[arg-type]
         self._report = report
         self._first_bytes = b""
 

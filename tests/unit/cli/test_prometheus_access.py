@@ -11,6 +11,8 @@ from engine.cli.doctor_settings import examine_settings
 from engine.cli.finding import Status
 from engine.url_passwords import mask_url_passwords
 
+PASSWORD = "made-up-password"
+
 
 class Mimir(BaseHTTPRequestHandler):
     def respond(self):
@@ -53,10 +55,10 @@ def test_doctor_names_a_missing_tenant_and_sends_a_configured_one(tmp_path, addr
 
 @pytest.mark.parametrize("more", ["", 'tenant = "team-a"', 'token_file = "token"'])
 def test_doctor_prints_no_password(tmp_path, address, more):
-    found = finding(tmp_path, f"http://reader:hunter2@{address}", more)
+    found = finding(tmp_path, f"http://reader:{PASSWORD}@{address}", more)
 
     assert "reader:<secret>@" in text_of(found, plain=True)
-    assert "hunter2" not in text_of(found, plain=True)
+    assert PASSWORD not in text_of(found, plain=True)
 
 
 @pytest.mark.parametrize(

@@ -25,6 +25,8 @@ from tests.tls_sites import NAME, Application, Authority, redirects_to_https, re
 WELL, UNWELL, REFUSED = HealthAnswer.WELL, HealthAnswer.UNWELL, HealthAnswer.REFUSED
 JSON = "application/json"
 
+LOGIN = "user:made-up"
+
 
 @pytest.fixture
 async def session() -> AsyncIterator[aiohttp.ClientSession]:
@@ -201,7 +203,7 @@ async def test_old_settings_that_only_reach_a_redirect_report_no_result_and_a_wa
             Target("https://10.0.0.1/", "www.a.test"),
         ),
         (Target("https://a.test/"), "https://www.a.test/", Target("https://www.a.test/")),
-        (Target("https://u:p@a.test/"), "/x", Target("https://u:p@a.test/x")),
+        (Target(f"https://{LOGIN}@a.test/"), "/x", Target(f"https://{LOGIN}@a.test/x")),
         (Target("https://a.test/"), "https://a.test.b.test/", None),
         (Target("https://a.test/"), "https://a.test@b.test/", None),
         (Target("https://a.test/"), "ftp://a.test/", None),
