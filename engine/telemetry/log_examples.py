@@ -7,6 +7,7 @@ failing service may log thousands of lines for each one that an incident cites.
 
 import re
 from collections import deque
+from typing import NamedTuple
 
 import msgspec
 
@@ -29,6 +30,8 @@ HALF_TRACE = 15
 """Lines kept of each end of a trace: Python names the failing code last, other runtimes first."""
 MAX_GAP = 8
 """Unrelated lines, such as those of other threads, after which a trace is complete."""
+SETTLE_MS = 2_000
+"""For this long after a line, the rest of its trace may still be unread."""
 OMITTED = "…"
 _FAILURE_LEVELS = frozenset({"warning", "error", "critical"})
 _PYTHON_HEAD = "Traceback (most recent call last):"
@@ -112,11 +115,22 @@ class _Event:
         return is_first_exception and names_thrown(line) and not names_thrown(self.first)
 
 
+class _Occurrence(NamedTuple):
+    """One line of a template, and the event that it belongs to."""
+
+    at_ms: int
+    text: str
+    event: _Event
+    trace: list[str] | None
+    """The traceback that ends with this line. None if the trace follows the line."""
+
+
 class RecentExamples:
     """The newest line of each warning or error template of each service."""
 
     def __init__(self) -> None:
-        self._newest: dict[str, dict[str, tuple[int, str, _Event]]] = {}
+        self._newest: dict[str, dict[str, tuple[_Occurrence, ...]]] = {}
+        """By service and template, the last two occurrences, newest first."""
         self._events: dict[str, _Event] = {}
 
     def add(
@@ -130,18 +144,21 @@ class RecentExamples:
         if service not in self._newest and len(self._newest) >= MAX_SERVICES:
             return
         text = text[:MAX_BODY]
+        traceback = event if event is not None and event.is_in_python else None
         if is_failure and (stack or "\n" in text):
             event = _Event(text)
             for line in (stack or text).splitlines():
-                if line.strip():
+                if line.strip(" \t^~"):
                     event.append(line.strip())
             self._events.pop(service, None)
         else:
             event = self._continued(service, event, text, is_failure=is_failure)
         if is_failure and event is not None and not is_frame(text):
             newest = self._newest.setdefault(service, {})
-            newest.pop(template, None)
-            newest[template] = (at_ms, text, event)
+            # A chained traceback that follows belongs to another exception.
+            trace = event.lines if event is traceback and not event.is_in_python else None
+            before = newest.pop(template, ())
+            newest[template] = (_Occurrence(at_ms, text, event, trace), *before[:1])
             if len(newest) > MAX_TEMPLATES:
                 del newest[next(iter(newest))]
 
@@ -149,7 +166,8 @@ class RecentExamples:
         self, service: str, event: _Event | None, text: str, *, is_failure: bool
     ) -> _Event | None:
         """Return the event that ``text`` belongs to; None for an unrelated line."""
-        line = _without_tags(text)
+        # Python marks the failing expression with carets, which mean nothing once lines are wrapped.
+        line = _without_tags(text.strip()) if text.strip(" \t^~") else ""
         if event is not None and line and event.takes(line, is_failure=is_failure):
             event.append(line)
             return event
@@ -166,15 +184,18 @@ class RecentExamples:
     def last_logged_ms(self, service: str, template: str) -> int:
         """Return when ``service`` last logged ``template``; 0 if that is not known."""
         found = self._newest.get(service, {}).get(template)
-        return found[0] if found is not None else 0
+        return found[0].at_ms if found is not None else 0
 
     def example(self, service: str, template: str) -> LogExample | None:
         """Return the newest line of ``template``, redacted; None if there is none."""
         found = self._newest.get(service, {}).get(template)
         if found is None:
             return None
-        at_ms, text, event = found
-        lines = event.lines
+        newest, earlier = found[0], found[-1]
+        may_be_partial = newest.trace is None and newest.event is self._events.get(service)
+        is_repeated = newest.at_ms - earlier.at_ms <= SETTLE_MS
+        at_ms, text, event, ending = earlier if may_be_partial and is_repeated else newest
+        lines = list(ending or event.lines)
         if lines and event.first != text:
             lines.insert(0, event.first)
         # One pass over the whole trace: a private key or a statement spans several lines.

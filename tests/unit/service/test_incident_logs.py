@@ -205,3 +205,18 @@ def test_the_store_is_bounded_and_replaces_a_damaged_file(
             store.save("shop#1", LogExample(service="web", template=f"{number}", at_ms=1, line="x"))
 
     assert [it.template for it in read_examples(path, "shop#1")] == ["2", "3", "4"]
+
+
+def test_an_exception_has_its_own_traceback_and_not_the_chained_one(tmp_path: Path) -> None:
+    marked = TRACEBACK.replace("\nKeyError", "\n    ~~~~^^^^\nKeyError")
+    chained = "\n\nThe above exception was the direct cause of the following exception:\n\n"
+    with scene(tmp_path, marked + chained + TRACEBACK.rpartition("\n")[0], "KeyError") as it:
+        trace = it.facts()[TRACE]
+
+    assert trace.endswith("KeyError: '<b>price</b>'")
+    assert "^" not in trace
+
+
+def test_a_complete_trace_is_preferred_to_one_that_is_still_being_read(tmp_path: Path) -> None:
+    with scene(tmp_path, JAVA + JAVA.partition("Caused by")[0], "IllegalState") as it:
+        assert "Link.java:8" in it.facts()[TRACE]
