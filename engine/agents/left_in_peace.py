@@ -193,6 +193,8 @@ def is_worth_waiting(
     view = window.life(service)
     if view is not None and view.life.state is State.STOPPED and view.is_overdue(now_ms):
         return False  # Only a person may start it again.
+    if view is not None and view.life.state in STARTS and view.serving_ms:
+        return False  # It is back, and waiting would postpone the check for recovery.
     is_dead = view is not None and view.life.state is State.DEAD
     return now_ms - since_ms < (TRIES_MS if is_dead else MOST_MS)
 
