@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import structlog
 
 from engine.aws.circuit import Circuit
 from engine.aws.clients import AWS_ERRORS, Client, code_of
@@ -32,6 +33,8 @@ EVENTBRIDGE_MOST = 10
 """Records of one request (service quotas)."""
 Answers = list[dict[str, Any]]
 """What became of each record of a request, in its order; one that was not taken has an ``ErrorCode``."""
+
+log = structlog.get_logger()
 
 
 class Happened(msgspec.Struct, frozen=True):
@@ -124,7 +127,11 @@ class Telling:
             return False
         self.circuit.answered()
         self.told = self._telling_to
-        replace_file(self._cursor, f"{self.told}\n")
+        try:
+            replace_file(self._cursor, f"{self.told}\n")
+        except OSError as error:
+            # After a restart, these events are sent again with the same ids.
+            log.warning("events_cursor_not_written", why=str(error))
         return True
 
     def _take(self) -> bool:

@@ -55,3 +55,16 @@ async def test_what_a_stream_refused_comes_next_and_nothing_twice(tmp_path: Path
     assert kinesis.taken != first
     assert sorted(kinesis.taken, key=lambda it: (it.sequence_number, it.place)) == first
     assert cursor.read_text() == f"{ledger.head[0]}\n"
+
+
+async def test_a_cursor_that_cannot_be_written_does_not_stop_the_events(tmp_path: Path) -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    ledger = open_ledger(Notary(court, tmp_path / "run").database())
+    clients, cursor = clients_of(kinesis=Kinesis()), tmp_path / "missing" / "cursor"
+    telling = Telling("events", "", clients, ledger, cursor, SystemClock(), random.Random(1))
+
+    for _ in range(20):
+        await telling.step()
+
+    assert telling.told == ledger.head[0]
