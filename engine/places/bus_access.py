@@ -53,17 +53,23 @@ async def keep_gate(
     has_trouble: Callable[[], bool],
 ) -> None:
     """Do so until cancelled; who watches from outside hears whether the swarm ``has_trouble`` that it tells of."""
-    told, looks, changed_at = None, 0, 0
+    told, looks, changed_at, unapplied = None, 0, 0, None
     while True:
-        now, before = constitution(), far_of(paths)
+        now, before, unapplied = constitution(), unapplied or far_of(paths), None
         try:
             wanted = _wanted(paths, now, before)
         except (OSError, Malformed) as error:
             log.warning("bus_not_opened", why=str(error))
             wanted = before
         if wanted != before:
-            write_far(paths, wanted)
-            server.prepare(paths, [member.id for member in now.agents])
+            try:
+                write_far(paths, wanted)
+                server.prepare(paths, [member.id for member in now.agents])
+            except OSError as error:
+                # A full disk must not end the engine. The next turn compares with ``before`` again.
+                log.warning("bus_not_opened", why=str(error))
+                unapplied, wanted = before, before
+        if wanted != before:
             anew = replace(wanted, members={}) != replace(before, members={})
             _tell(supervisor, signal.SIGTERM if anew else signal.SIGHUP)
             log.info("bus_lets_in", at=wanted.urls, callers=sorted(wanted.members))
