@@ -27,7 +27,9 @@ RUN_AGE = "run_age_s"
 YOUNG_MS = 60_000
 WAITED = "health_answer_ms"
 """How long the answer was awaited that comes next."""
-_LINK_COUNTERS = LinkSeen.__struct_fields__[3:-1]
+_LINK_COUNTERS = tuple(
+    it for it in LinkSeen.__struct_fields__[3:] if it not in ("lag_ms", "reason")
+)
 """All between who is called and the lag."""
 
 Told = Point | LogRecord | Span

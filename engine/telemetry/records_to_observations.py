@@ -42,7 +42,7 @@ SHARES = 1_000_000
 LONG_AGO_MS = 1
 _OF_STATUS = frozenset({"healthy", "alert", "alive", RUN_AGE, WAITED})
 _LINK = re.compile(r'link_([a-z_]{1,40})\{caller="([^"{}]{0,200})"\}\Z')
-_COUNTERS = LinkSeen.__struct_fields__[3:]
+_COUNTERS = tuple(it for it in LinkSeen.__struct_fields__[3:] if it != "reason")
 """In the order in which a reading takes them."""
 _KINDS = frozenset(str(kind) for kind in SignalKind if kind.is_bounded)
 
