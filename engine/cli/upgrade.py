@@ -7,17 +7,22 @@ anything is decided. Until the upgrade counts, the older release can still run t
 import argparse
 import asyncio
 import time
+from collections.abc import Set
 from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.asking import LOOK_EVERY_S, Asking, run_errand
+from engine.cli.engine_state import read_state
 from engine.cli.order import have_ordered, standing_of, until_next_epoch
 from engine.cli.part import run_named
 from engine.cluster.catalogues import NEWEST, RELEASED, ordered_catalogue
 from engine.cluster.operator_requests import ReleaseWanted
 from engine.codec import encode
+from engine.paths import RunPaths
+from engine.places.reports import ENGINE
 from engine.process.release import release_on_disk
-from engine.vocabulary import CommandId, Upgraded
+from engine.stream.runs import Place
+from engine.vocabulary import AuthorId, CommandId, Upgraded
 
 __all__ = ["add_arguments", "run"]
 
@@ -37,6 +42,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="take an upgrade back that is ordered and does not count yet",
     )
     parser.add_argument(
+        "--force",
+        action="store_true",
+        help="upgrade although a node is unreachable or runs an older release",
+    )
+    parser.add_argument(
         "--within",
         type=float,
         default=WITHIN_S,
@@ -52,11 +62,12 @@ def run(args: argparse.Namespace) -> int:
         CommandError: the engine does not answer, or the council does not count it.
     """
     paths = run_named(args.folder)
-    run_errand(lambda: _upgrade(Asking(paths), back=args.back, within_s=args.within))
+    run_errand(lambda: _upgrade(paths, back=args.back, force=args.force, within_s=args.within))
     return 0
 
 
-async def _upgrade(asking: Asking, *, back: bool, within_s: float) -> None:
+async def _upgrade(paths: RunPaths, *, back: bool, force: bool, within_s: float) -> None:
+    asking = Asking(paths)
     if not back:
         await _run_this_release(asking, within_s)
     before = await standing_of(asking)
@@ -72,6 +83,8 @@ async def _upgrade(asking: Asking, *, back: bool, within_s: float) -> None:
 
     if not back:
         await _until_all_know(asking, within_s)
+    if not back and not force:
+        await _require_current_nodes(paths, before.posts.keys() - {ENGINE}, within_s)
 
     def order(command: CommandId) -> Upgraded:
         return Upgraded(command, encode(wanted))
@@ -123,5 +136,22 @@ async def _until_all_know(asking: Asking, within_s: float) -> None:
             raise CommandError(
                 f"{', '.join(older)}: down, or of an older release, which could not follow; start "
                 "them with this release first"
+            )
+        await asyncio.sleep(LOOK_EVERY_S)
+
+
+async def _require_current_nodes(paths: RunPaths, nodes: Set[AuthorId], within_s: float) -> None:
+    """Wait until every node has reported its version. Releases that do not know format 4 report none."""
+    deadline = time.monotonic() + min(within_s, KNOWN_WITHIN_S)
+    while nodes:
+        state, _ = await read_state(Place(paths.root))
+        rows = state.nodes.values() if state is not None else ()
+        nodes = nodes - {AuthorId(it.name) for it in rows if it.version}
+        if nodes and time.monotonic() >= deadline:
+            raise CommandError(
+                f"these nodes are unreachable or run an older release: {', '.join(sorted(nodes))}. "
+                f"An older release cannot follow format {NEWEST.fold} and would stop fixing services, "
+                "so the format is unchanged. Install this release there and restart join, then "
+                "repeat this command. To upgrade anyway, add --force"
             )
         await asyncio.sleep(LOOK_EVERY_S)

@@ -1,0 +1,71 @@
+"""``upgrade`` does not leave behind a node whose release cannot read format 4."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from engine.cli import CommandError, upgrade
+from engine.cluster.catalogues import NEWEST, RELEASED
+from engine.cluster.node_status import NodeInfo
+from engine.places.node_registry import NodeRegistry
+from engine.stream.state import ScreenState
+from engine.vocabulary import AuthorId, Enrolled, Post
+from main import make_parser
+from tests.court import MANIFEST, OPERATOR
+from tests.unit.places.instance import Instance
+
+pytestmark = pytest.mark.timeout(120)
+THIRD = next(it for it in RELEASED if it.fold == 3)
+DB1, WEB1 = AuthorId("db1"), AuthorId("web1")
+
+
+def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId) -> Instance:
+    """Return an instance of format 3 with two nodes, of which only ``current`` report a version."""
+    instance = Instance(folder, monkeypatch, THIRD)
+    court, registry = instance.court, NodeRegistry(MANIFEST, "1")
+    for name, place in ((DB1, DB1), (WEB1, WEB1), (AuthorId("engine"), "")):
+        instance.say(
+            OPERATOR, Enrolled(court.command(), name, Post.HANDS, *court.key_of(name), place)
+        )
+    court.begin_epoch()
+    registry.follow(instance.council.constitutions)
+    for name in current:
+        registry.take_info(NodeInfo(instance.council.cluster, name, "1"), 1)
+
+    async def read_state(*_: object) -> tuple[ScreenState, str]:
+        return ScreenState(nodes=registry.rows(1, frozen=False, bus_servers=())), ""
+
+    monkeypatch.setattr(upgrade, "read_state", read_state, raising=False)
+    monkeypatch.setattr(upgrade, "KNOWN_WITHIN_S", 0.0)
+    return instance
+
+
+async def run_upgrade(instance: Instance, *options: str) -> None:
+    args = make_parser("upgrade").parse_args(["upgrade", str(instance.paths.root), *options])
+    await asyncio.to_thread(args.run, args)
+
+
+async def test_a_node_of_an_older_release_stops_the_upgrade(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instance = with_nodes(tmp_path, monkeypatch, WEB1)
+    async with instance.running():
+        with pytest.raises(CommandError, match=r"older release: db1\. "):
+            await run_upgrade(instance)
+        assert instance.council.changes.boundary is None
+        assert instance.council.law.fold == THIRD.fold
+
+        await run_upgrade(instance, "--force")
+
+    assert instance.council.law.fold == NEWEST.fold
+
+
+async def test_nodes_of_this_release_do_not_stop_the_upgrade(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    instance = with_nodes(tmp_path, monkeypatch, DB1, WEB1)
+    async with instance.running():
+        await run_upgrade(instance)
+
+    assert instance.council.law.fold == NEWEST.fold
