@@ -97,6 +97,15 @@ def _report(
     nodes = sorted(it for it in after.posts if it in issued or after.issuers.get(it) in tokens)
     if nodes:
         yield f"nodes that {name} let in stay: {', '.join(nodes)}. To remove one: main.py place remove NAME"
+    # The ledger forgets a token's issuer when the token ends, but its nodes stay.
+    known = {name, *before.people, *before.join_tokens, *after.people, *after.join_tokens}
+    orphans = sorted(it for it in after.posts if after.issuers.get(it, name) not in known)
+    if before.people.get(name) is Duty.GOVERN and orphans:
+        listed = ", ".join(f"{it} (by {after.issuers[it]})" for it in orphans)
+        yield (
+            "these nodes were let in by a token or an operator that is gone, "
+            f"so check that you know them: {listed}"
+        )
     unknown = sorted(after.people.keys() - after.issuers.keys() - {me})
     if before.people.get(name) is Duty.GOVERN and unknown:
         listed = ", ".join(f"{it} ({after.people[it]})" for it in unknown)

@@ -7,8 +7,9 @@ import pytest
 
 from engine.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.cluster.constitution import amendments_of
-from engine.vocabulary import Accepted, AuthorId, Duty, Invited
+from engine.vocabulary import Accepted, AuthorId, Dismissed, Duty, Invited
 from tests.court import OPERATOR, OTHER_OPERATOR
+from tests.unit.cluster.test_join_tokens import TOKEN, joined, token
 from tests.unit.places.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
@@ -79,3 +80,19 @@ async def test_an_invitation_is_for_a_responder_by_default(
         await instance.command("operator invite ana")
 
     assert amendments_of(instance.council.genesis).invitations["ana"].duty is Duty.RESPOND
+
+
+async def test_a_node_is_listed_also_if_its_token_has_ended(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
+) -> None:
+    instance = Instance(tmp_path, monkeypatch)
+    court = instance.court
+    instance.say(OTHER_OPERATOR, token(court))
+    court.begin_epoch()
+    instance.say(TOKEN, joined(court, "web1"))
+    instance.say(OTHER_OPERATOR, Dismissed(court.command(), TOKEN))
+    court.begin_epoch()
+    async with instance.running():
+        await instance.command(f"operator dismiss {OTHER_OPERATOR}")
+
+    assert "check that you know them: web1 (by ansible)" in capsys.readouterr().out
