@@ -147,10 +147,11 @@ def told(
     place = amendments_of(constitution).places.get(report.author, "")
     is_known = place or report.author == ENGINE
     here = {str(it.name) for it in fleet.service if is_known and it.place == place}
+    reported = list(_observations(report.seen))
     # Nobody has seen what is still to come: it would make the past of all that others tell.
     seen = [
         moved
-        for it in _observations(report.seen)
+        for it in reported
         if (moved := _of_here(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
     ]
     # A caller's word on who answers elsewhere reaches all agents alike: none has seen that itself.
@@ -159,6 +160,14 @@ def told(
         for it in seen
         if isinstance(it, LinkSeen) and it.callee not in here
     ]
+    if report.author == ENGINE:
+        # This mark names no service. Without it, the engine's metrics and spans would count as
+        # first-hand even if they were sent with the shared token.
+        seen += [
+            Relayed(min(it.at_ms, report.said_ms) + behind_ms, "", "")
+            for it in reported
+            if isinstance(it, Relayed) and not it.callee
+        ]
     records: tuple[Point | Span, ...] = (*report.points, *report.spans)
     return seen, [*_records(records, here, report.said_ms / 1_000, behind_ms / 1_000)]
 
