@@ -39,6 +39,10 @@ class Observations:
         self.notifications: list[NotificationRecord] = []
         self._targets: dict[str, str] = {}
 
+    def open_at(self, start: float) -> list[str]:
+        """Return the keys of the incidents that opened before ``start`` and are still open."""
+        return [it.key for it in self.incidents.values() if it.is_open and it.opened_at < start]
+
     def add_entry(self, key: str, entry: TimelineEntry) -> None:
         """Record an entry of the timeline of the incident ``key``."""
         at = entry.at_ms / 1_000

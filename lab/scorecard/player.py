@@ -28,10 +28,17 @@ WARM_UP_S = 30.0
 """The product sees this much healthy traffic before the first scene."""
 SCRIPT_TIMEOUT_S = 300.0
 CHECK_EVERY_S = 4.0
-RECOVERY_TIMEOUT_S = 90.0
+RECOVERY_TIMEOUT_S = 120.0
 CALM_S = 5.0
 """No incident may be open for this long before the next scene starts."""
-RESOLVE_EVERY_S = 5.0
+RESOLVE_AFTER_S = 30.0
+"""How long an incident gets to close by itself once visitors are served."""
+CALM_AFTER_RESOLVE_S = 15.0
+"""An incident that was resolved by hand may open again on evidence that is still recent."""
+
+
+class EarlierIncidentError(HarnessError):
+    """An incident from before the scene is open, and could absorb the scene's fault."""
 
 
 def send(message: Progress | Played) -> None:
@@ -78,6 +85,8 @@ class Player:
         recording = Recording(started_at=now, ended_at=now, round_size=self._fleet.round_size)
         try:
             recording = await self._record(scene, recording)
+        except EarlierIncidentError:
+            raise  # Without a result, the runner plays the scene again on a fresh fleet.
         except HarnessError as error:
             # A silent replay would hide that the scene stopped the engine.
             send(Played(scene.name, replace(self._observe(recording), error=str(error))))
@@ -106,6 +115,8 @@ class Player:
         checked_at = 0.0
         while True:
             self._product.require_running()
+            if earlier := self._product.observations.open_at(recording.started_at):
+                raise EarlierIncidentError(f"{earlier[0]} opened just before {scene.name}")
             has_check = isinstance(scene, FaultScene) and scene.has_check
             if has_check and time.time() - checked_at >= CHECK_EVERY_S:
                 passes = (await self._script(scene, "check")).code == 0
@@ -140,16 +151,18 @@ class Player:
             HarnessError: that did not happen in time.
         """
         deadline = time.time() + RECOVERY_TIMEOUT_S
-        open_at = resolved_at = 0.0
+        calm_at, resolve_at = 0.0, time.time() + RESOLVE_AFTER_S
         while (now := time.time()) < deadline:
             self._product.require_running()
             served = is_served(self._visitors.since(since), self._fleet.round_size, since)
+            if not served:
+                resolve_at = now + RESOLVE_AFTER_S
             if self._product.has_open_incident:
-                open_at = now
-                if served and now - resolved_at >= RESOLVE_EVERY_S:
-                    resolved_at = now
+                calm_at = max(calm_at, now + CALM_S)
+                if now >= resolve_at:
+                    calm_at, resolve_at = now + CALM_AFTER_RESOLVE_S, now + CALM_S
                     await self._product.resolve_incidents()
-            elif served and now - open_at >= CALM_S:
+            elif served and now >= calm_at:
                 return
             await asyncio.sleep(POLL_S)
         problem = "an incident is open" if self._product.has_open_incident else "visits fail"

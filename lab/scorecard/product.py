@@ -1,6 +1,7 @@
 """Incident Commander as the scorecard runs it: connected with the defaults, with an operator."""
 
 import asyncio
+import math
 import shlex
 import sys
 import time
@@ -88,8 +89,8 @@ class Product:
 
     @property
     def has_open_incident(self) -> bool:
-        """Whether an incident is open."""
-        return any(it.is_open for it in self.observations.incidents.values())
+        """Whether an incident is open, or one agent has claimed one."""
+        return bool(self._open_rows() or self.observations.open_at(math.inf))
 
     def require_running(self) -> None:
         """Check that the observations are complete.

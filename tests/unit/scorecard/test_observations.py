@@ -42,3 +42,15 @@ def test_a_webhook_counts_unless_its_incident_is_over(stage):
     seen.add_webhook(body_of(letter, 1_000), at=1.0)
     expected = [] if stage is Stage.OVER else [("a#1",)]
     assert [it.incidents for it in seen.notifications] == expected
+
+
+def test_an_open_incident_from_before_a_scene_is_found():
+    seen = Observations()
+    for key, at_ms, kind in [
+        ("a#1", 1_000, "open"),
+        ("a#1", 2_000, "closed"),
+        ("a#2", 9_900, "open"),
+        ("a#3", 10_100, "open"),
+    ]:
+        seen.add_entry(key, TimelineEntry(at_ms, 1, kind, "council", ""))
+    assert seen.open_at(10.0) == ["a#2"]
