@@ -8,19 +8,13 @@ import io
 import re
 import sys
 from collections.abc import Iterable
-from pathlib import Path
 from typing import TextIO
 
 from engine import VERSION
+from engine.installation import INSTALLED, NAME, PACKAGE
 
 __all__ = ["INSTALLED", "NAME", "PACKAGE", "VERSION", "Renaming", "rename_output", "unsuitable"]
 
-
-INSTALLED = (Path(__file__).resolve().parents[2] / "__init__.py").exists()
-"""Whether this is a wheel's copy: only there the whole tree is a package."""
-PACKAGE = "incident-commander"
-"""By this name it is installed, and then called."""
-NAME = PACKAGE if INSTALLED else "main.py"
 ANYWHERE = frozenset(
     {
         *("ask", "console", "doctor", "freeze", "incident", "models", "operator", "pause"),

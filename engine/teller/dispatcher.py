@@ -9,6 +9,7 @@ from engine.codec import Malformed
 from engine.signing import Signer
 from engine.teller.answers import Answer, Speech
 from engine.teller.board import Board
+from engine.teller.command_names import with_program_name
 from engine.teller.escalation import Calls
 from engine.teller.letters import Habit, Listener
 from engine.teller.message import Message, message_of
@@ -101,7 +102,8 @@ class Dispatcher:
             has: whether a way has got a page.
         """
         own = self._own.step(situation, silent_ms, monotonic_ms)
-        messages = self._memory.board.step(situation, own, now_ms, standing)
+        grouped = self._memory.board.step(situation, own, now_ms, standing)
+        messages = [with_program_name(it) for it in grouped]
         self._messages = {message.name: message for message in messages}
         self._remember(messages, own)
         calls, steps = self._memory.calls, self._tell.steps
@@ -117,7 +119,10 @@ class Dispatcher:
         quiet = self._tell.is_quiet(now_ms)
         of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.troubles)
         alarms = [
-            (message_of(it, situation.fleet, situation.cluster), Listener(Habit.ONCE))
+            (
+                with_program_name(message_of(it, situation.fleet, situation.cluster)),
+                Listener(Habit.ONCE),
+            )
             for it in (*of_incidents, *own)
         ]
         return {
