@@ -39,6 +39,7 @@ def join(engine: Host, host: Host) -> None:
     (token,) = re.findall(r"join (\S+)", engine.said(name))
     host.start("join", *command("join", token, *looks(host), "--bus", f"{host.address}:8800"))
     by_hand(lambda: nodes(engine).get(name, {}).get("services"), 120, f"services on {name}")
+    engine.does("place", "bus", name)
 
 
 def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: list[Host]) -> None:
