@@ -16,6 +16,8 @@ __all__ = ["printable", "redact_example"]
 SECRET, VALUE, ADDRESS = "<secret>", "<value>", "<ip>"
 MIN_RANDOM_LENGTH = 20
 MIN_HEX_KEY_LENGTH = 32
+MAX_PLAIN_VALUE = 64
+"""Characters of a value such as ``"none"``, with its punctuation."""
 MIN_WORD_SHARE = 0.6
 """Identifiers consist mostly of words. In random base64, about a quarter looks like words."""
 FIRST_CLIENT_PORT = 32_768
@@ -28,10 +30,11 @@ _ESCAPES = re.compile(
 )
 _QUOTED = (
     # A line may be cut off inside the quotes.
-    r"""\\+"(?:(?!\\+").)*(?:\\+"|$)|"(?:[^"\\\n]|\\.)*(?:"|\\?$)|'(?:[^'\\\n]|\\.|'')*(?:'|\\?$)"""
+    r"""\\+"(?:[^\\\n]|\\++(?!"))*(?:\\+"|$)|"(?:[^"\\\n]|\\.)*(?:"|\\?$)|'(?:[^'\\\n]|\\.|'')*(?:'|\\?$)"""
 )
 _CREDENTIAL_NAME = (
-    r"(?:(?i:pass(?:word|wd|phrase|code)|secret|token|credential|cookie|api_?key|sess(?:ion)?_?id|phpsessid)"
+    r"(?:(?i:pass(?:word|wd|phrase|code)|secret|token|credential|cookie|sess(?:ion)?_?id|phpsessid"
+    r"|(?:db|sql|smtp|mail|root|admin|user|redis)pass|(?:api|app|access|auth|license|master|private)_?key)"
     r"(?i:(?:_(?!file|path|dir)[a-z0-9]{1,20}){1,3})?"
     r"|(?:(?<![A-Za-z])|(?<=[a-z])(?=[A-Z]))"
     r"(?i:pass|pwd?|psk|key|auth|session|sid|sig|signature|salt|otp|totp|pin|jwt|bearer|hmac|csrf|xsrf|cv[vc]2?))"
@@ -47,7 +50,7 @@ _BARE = r"(?:(?![;&,]\s*[\w.-]{1,40}=)\S)+"
 _ASSIGNED = re.compile(
     rf"(?P<head>(?:(?P<secret>{_CREDENTIAL_NAME})|{_PERSONAL_NAME})"
     # ``key=v``, ``"key": v``, ``:key => v``, and the pairs ``("key", "v")`` and ``key "v"``.
-    r"""(?:(?:\\*["'])?\]?[ \t]*(?:=>|:=|==?|:(?!:)|%3[DA])[ \t]*|\\*["'], ?(?=\\*["'])))"""
+    r"""(?:(?:\\*["'])?\]?[ \t]*(?:=>|(?<= )->|:=|==?|:(?!:)|%3[DA])[ \t]*|\\*["'], ?(?=\\*["'])))"""
     rf"(?P<value>[ub]?(?:{_QUOTED})|\[[^\]\n]*\]?|\{{[^}}\n]*\}}?|{_BARE})",
     re.MULTILINE,
 )
@@ -55,7 +58,18 @@ _NOT_SECRET = re.compile(
     r"(?i)\W*(?:<\w+>|yes|no|not|none|null|nil|true|false|empty|missing|invalid|expired|required"
     r"|failed|cannot|unable|error|filtered|redacted|)\W*"
 )
-_CLOSERS = re.compile(r"""["')\]},;.]*\Z""")
+_CLOSERS = "\"')]},;."
+_COLON_BEFORE_CAUSE = re.compile(
+    r":(?= (?i:connection (?:refused|reset|timed out)|dial (?:tcp|udp|unix)|permission denied|no such |no space left"
+    r"|context (?:deadline|canceled)|unexpected EOF|i/o timeout|timed out|too many |read-only file))"
+)
+"""Go and C put the cause behind a colon: ``cannot refresh token: connection refused``."""
+_ENCODED_QUOTE = re.compile(r"&quot;|&#34;|\\x22|\\u0022|%22")
+_PHP_CALL = re.compile(
+    # PHP prints the arguments of each frame, and does not escape their quotes.
+    r"((?:#\d+ (?:\S{1,300}\(\d+\)|\[internal function\]):|PHP +\d+\.) (?!require|include)[^\s(]{1,300}\()"
+    r"((?:(?! #\d+ ).)*)"
+)
 _SQL_START = re.compile(
     r"(?is)\b(?:select\b.{1,2000}?\bfrom|insert\s+(?:ignore\s+)?into|replace\s+into|merge\s+into"
     r"|update\s+\S+\s+set|delete\s+from|(?:create|alter)\s+(?:user|role))\b"
@@ -75,6 +89,8 @@ _RULES = tuple(
     for pattern, replacement in (
         # Credentials in a URL. A password may contain "/", ":" and "@".
         (r"(://[^\s/:@]{0,128}:)(?!\d{1,5}/)\S{1,512}@", rf"\1{SECRET}@"),
+        (r"(://[^\s/:@]{0,128}:)\d{1,5}/[^\s/@]{1,128}@(?=[\w.-]+:\d)", rf"\1{SECRET}@"),
+        (r"(?<![^\s\"'=(])([\w.-]{1,64}:)[^\s/]{1,256}@(?!sha\d)(?=[\w.-]+:\d)", rf"\1{SECRET}@"),
         (r"(://)[^\s/:@]{1,512}@", rf"\1{SECRET}@"),
         (r"(?<![\w.-])([\w.-]{1,64}:)\S{1,256}(@(?:tcp|unix)\()", rf"\1{SECRET}\2"),
         (r"(jdbc:oracle:\w{1,8}:\w{1,64}/)\S{1,256}@", rf"\1{SECRET}@"),
@@ -88,6 +104,19 @@ _RULES = tuple(
             ),
             rf"\1{SECRET}",
         ),
+        # A name and its value in separate fields: Kubernetes' env, a form, PHP's serialize().
+        (
+            rf"""({_CREDENTIAL_NAME}["'](?:,? ?["']?value["']? ?[:=] ?|;s:\d+:))(?:{_QUOTED})""",
+            rf"\1{SECRET}",
+        ),
+        # ADO.NET and ODBC allow spaces in a value.
+        (r"(?i)(; ?(?:password|pwd)=)[^;\n]{1,128}(?=;)", rf"\1{SECRET}"),
+        (r"(?i)(\b(?:requirepass|masterauth) )\S.*", rf"\1{SECRET}"),
+        # A traceback quotes source code, with its literals.
+        (
+            r"""((?:\blogin|\bauthenticate|Auth|\bauth ?= ?)\([^,()\n]{1,100}, ?)["'].*""",
+            rf"\1{SECRET})",
+        ),
         (rf"(<([\w:]{{0,40}}?{_CREDENTIAL_NAME})>)[^<]*(?=</)", rf"\1{SECRET}"),
         (
             rf"((?<!\S)--?[\w-]{{0,40}}?{_CREDENTIAL_NAME}[ \t]+)(?:{_QUOTED}|[^\s-]\S*)",
@@ -99,7 +128,7 @@ _RULES = tuple(
         (r"""(\bAUTH["']?,? )(?!failed|<|called).+""", rf"\1{SECRET}"),
         (
             (
-                r"(?i)(\b(?:pass(?:word|phrase)|pwd?|secret|(?<!unexpected )token|api[ _-]?key|identified by)(?: is| was)? )"
+                r"(?i)(\b(?:pass(?:word|phrase)|pwd?|secret|(?<!unexpected )token|api[ _-]?key|identified by)(?: is| was| provided:)? )"
                 rf"(?:{_QUOTED}|(?=\S{{0,64}}[\d!#$%^*@])(?!<)\S{{4,}})"
             ),
             rf"\1{SECRET}",
@@ -156,21 +185,34 @@ def printable(text: str) -> str:
 def redact_example(text: str) -> str:
     """Return a log line or a stack trace without secrets, personal data and terminal escapes."""
     # Escapes go first: a colour code may stand between a name and its value.
-    text = printable(text[:MAX_CHARACTERS])
+    text = _ENCODED_QUOTE.sub('"', printable(text[:MAX_CHARACTERS]))
+    # No rule takes NUL for an assignment, and ``printable`` has removed any other.
+    text = _COLON_BEFORE_CAUSE.sub("\0", _PHP_CALL.sub(_without_arguments, text))
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)
     text = _without_sql_literals(_ASSIGNED.sub(_without_value, text))
-    return _RANDOM.sub(_without_random, _IP.sub(_without_client, redact(text)))
+    text = redact(text).replace("\0", ":")
+    return _RANDOM.sub(_without_random, _IP.sub(_without_client, text))
 
 
 def _without_value(match: re.Match[str]) -> str:
     value, placeholder = match["value"], SECRET if match["secret"] else VALUE
-    if _NOT_SECRET.fullmatch(value) and (len(value) < 4 or any(map(str.isalpha, value))):
+    is_plain = len(value) <= MAX_PLAIN_VALUE and _NOT_SECRET.fullmatch(value)
+    if is_plain and (len(value) < 4 or any(map(str.isalpha, value))):
         return match[0]
     if _is_about_file(match):
         return match[0]
-    closers = _CLOSERS.search(value) if value[0] not in "\"'\\[{" else None
-    return f"{match['head']}{placeholder}{closers[0] if closers else ''}"
+    closers = value[len(value.rstrip(_CLOSERS)) :] if value[0] not in "\"'\\[{" else ""
+    return f"{match['head']}{placeholder}{closers}"
+
+
+def _without_arguments(match: re.Match[str]) -> str:
+    """Mask the arguments of a PHP frame from its first string to its last."""
+    before, quote, rest = match[2].partition("'")
+    if not quote:
+        return match[0]
+    after = rest.rpartition("'")[2] if rest.count("'") % 2 else ")"
+    return f"{match[1]}{before}{VALUE}{after}"
 
 
 def _is_about_file(match: re.Match[str]) -> bool:
@@ -185,7 +227,7 @@ def _is_about_file(match: re.Match[str]) -> bool:
 
 def _without_sql_literals(text: str) -> str:
     """Mask the literals of each SQL statement. A statement ends at the next stack frame."""
-    parts = re.split(r"""(\n(?=\s*(?:at |File "|from \S+:\d|#\d+ |\S+:\d+:in )))""", text)
+    parts = re.split(r"""(\n(?= *+(?:at |File "|from \S+:\d|#\d+ |\S+:\d+:in )))""", text)
     for index, part in enumerate(parts):
         start = _SQL_START.search(part)
         if start is not None:

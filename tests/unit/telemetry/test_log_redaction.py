@@ -2,6 +2,7 @@
 
 import random
 import string
+import time
 
 import pytest
 
@@ -63,6 +64,26 @@ Duplicate entry '«O'Brien»' for key 'users.name'
 invalid input syntax for type integer: "«Jane»"
 [parameters: ('«Jane»', 3)]
 undefined method `x' for #<User id: 1, name: "«Jane»">
+#0 /var/www/db.php(12): PDO->__construct('mysql:host=db;d...', 'root', '«tiger»')
+#1 /var/www/wp-includes/user.php(109): wp_authenticate('«alice»', '«it's (mine)»')
+PHP message: Stack trace: #0 [internal function]: Db::open('«tiger»') #1 {main}
+PHP   2. mysqli_connect($host = 'db', $p = '«tiger»') /var/www/db.php:3
+smtp.login("bob", "«tiger»")
+requests.get(url, auth=("bob", "«tiger»"))
+env DBPASS=«tiger» masterkey=«lion»
+Server=db;User Id=sa;Password=«two» «words»;Encrypt=true
+>>> 'requirepass "«tiger»"'
+masterauth «tiger»
+Invalid API Key provided: «hunter2»
+cannot reach app:«tiger»@db:5432/shop
+cannot reach postgres://app:«12345/tiger»@db:5432/shop
+bad session a:1:{s:8:"password";s:5:"«tiger»";}
+{"name":"DB_PASSWORD","value":"«tiger»"}
+<input name="password" value="«tiger»">
+{&quot;password&quot;:&quot;«tiger»&quot;}
+{\x22password\x22:\x22«tiger»\x22}
+%22password%22%3A%22«tiger»%22
+Map(password -> «tiger»)
 """.strip().splitlines()
 
 NEEDED = r"""
@@ -92,6 +113,14 @@ File "/srv/website/releases/20261226093000/venv/lib/python3.11/site-packages/dja
 at org.apache.coyote.http11.Http11InputBuffer.parseRequestLine(Http11InputBuffer.java:418)
 at o.s.w.AbstractAnnotationConfigDispatcherServletInitializer.getOAuth2AccessTokenById(A.java:1)
 migration 0002_auto_20260101_1234_add_index failed in request 123e4567-e89b-12d3-a456-426614174000
+could not refresh token: connection refused
+failed to create session: dial tcp 10.0.0.5:5432: connect: connection refused
+failed to send mail: dial tcp: lookup smtp: no such host
+failed to read body: unexpected EOF
+cannot open /etc/passwd: Permission denied
+#3 /var/www/index.php(17): require('/var/www/wp-blo...')
+#4 /var/www/app.php(9): App->run(Object(Request), Array, 3)
+pull failed for shop:1.2@sha256:abc
 """.strip().splitlines()
 
 
@@ -132,3 +161,15 @@ def test_nearly_all_random_tokens_without_a_name_are_removed() -> None:
     tokens = ["".join(rng.choices(letters, k=32)) for _ in range(1_000)]
 
     assert sum(it in redact_example(f"rejected {it}") for it in tokens) <= 10
+
+
+@pytest.mark.parametrize("filler", [")", "-", "\\", "\n", "\n "])
+def test_a_long_run_of_one_character_costs_about_as_much_as_prose(filler: str) -> None:
+    def cpu_s(repeated: str) -> float:
+        text = f"password={repeated * 16_000}"[:16_000] + "x"
+        began = time.thread_time()
+        redact_example(text)
+        return time.thread_time() - began
+
+    # A search that starts again at each character takes over 100 times as long.
+    assert min(cpu_s(filler) for _ in range(2)) < 25 * cpu_s("some words ")
