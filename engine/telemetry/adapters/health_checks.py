@@ -31,6 +31,7 @@ from engine.telemetry.samples import (
 )
 from engine.telemetry.source_register import SourceRegister
 from engine.telemetry.turns import Heard, Place
+from engine.url_passwords import mask_url_passwords
 
 __all__ = ["TCP", "HealthQuestions", "accepts"]
 
@@ -117,6 +118,11 @@ class HealthQuestions:
         why = NEVER[said.answer] if is_general else said.why.removeprefix(f"{url}: ")
         self._sources[service].fail(f"{url} has never answered well since we ask: {why}")
         if self._never_well[service] == UNTIL_TOLD:
-            log.warning("health_never_well", service=service, url=url, answer=str(said.answer))
+            log.warning(
+                "health_never_well",
+                service=service,
+                url=mask_url_passwords(url),
+                answer=str(said.answer),
+            )
         if not REDIRECTED <= said.status < SERVER_FAILS:
             self._see(Missed(now_ms, unanswered(service)))

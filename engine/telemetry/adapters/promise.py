@@ -35,6 +35,7 @@ from engine.telemetry.samples import (
 )
 from engine.telemetry.source_register import SourceRegister
 from engine.telemetry.turns import PATIENCE_MS, Heard, Place
+from engine.url_passwords import mask_url_passwords
 
 __all__ = ["Asked", "PromiseKept", "entry_of"]
 
@@ -163,7 +164,7 @@ class PromiseKept:
         self._source.fail(warning)
         if not self._is_warned:
             self._is_warned = True
-            log.warning("probe_incomplete", why=redact(warning))
+            log.warning("probe_incomplete", why=redact(mask_url_passwords(warning)))
 
     def _count(
         self, count: int, bad: int, took_ms: int, at_ms: int, why: str, reason: str = ""

@@ -78,6 +78,13 @@ def test_the_backtest_asks_for_a_tenant_and_sends_it(
     ("text", "masked"),
     [
         ("at redis://:p@ss/w0rd@cache:6379/0 now", "at redis://:<secret>@cache:6379/0 now"),
+        ("https://ana@example.org:tiger@prom/api", "https://ana@example.org:<secret>@prom/api"),
+        ("https://tiger@prom/api", "https://<secret>@prom/api"),
+        ("ana:tiger@prom:9090 is no URL", "ana:<secret>@prom:9090 is no URL"),
+        ("http://ana:123/tiger@prom:9090", "http://ana:<secret>@prom:9090"),
+        ("http://web/health?token=tiger&full=1", "http://web/health?token=<secret>&full=1"),
+        ("ssh://git@example.org:22/a.git", "ssh://git@example.org:22/a.git"),
+        ("mailto:ana@example.org", "mailto:ana@example.org"),
         ("https://example.org:8443/@ana", "https://example.org:8443/@ana"),
         ("http://[::1]:9090/?mail=a@b.org", "http://[::1]:9090/?mail=a@b.org"),
     ],
