@@ -1,34 +1,47 @@
 """Health endpoints that report a failure in their body while their status is 200. No I/O."""
 
+import codecs
+import re
+
 import msgspec
 
 MAX_BODY_BYTES = 64 << 10
 """A health report with many components has a few kilobytes."""
 _DOWN = frozenset(
-    {"down", "out_of_service", "unhealthy", "fail", "failed", "failing", "error", "not_serving"}
+    {
+        *("down", "outofservice", "unhealthy", "fail", "failed", "failing", "failure", "error"),
+        *("notserving", "notready", "nothealthy", "notok", "nok", "ko", "unavailable"),
+        *("serviceunavailable", "critical", "red", "false"),
+    }
 )
-"""Spring, ASP.NET, gRPC and the IETF draft for health checks. "Degraded" and "warn" mean that it works."""
-
-
-class _Report(msgspec.Struct):
-    """The top-level fields of a report. A failed component does not always fail the service."""
-
-    status: object = None
-    capitalized_status: object = msgspec.field(default=None, name="Status")
-    healthy: object = None
-    ok: object = None
+"""In lower case, without separators. "Degraded", "warn" and "yellow" mean that the service works."""
+_FLAGS = ("healthy", "ishealthy", "ok")
+_VERDICTS = ("status", "health", "healthstatus", "overallstatus", "outcome", "state", "success")
+"""Top-level fields, of which the first that is present counts. A failed component does not always fail the service."""
 
 
 def may_report_health(content_type: str) -> bool:
-    """Check whether a body of this media type is worth reading."""
+    """Check whether a body of this media type is worth reading on a page for visitors."""
     return content_type.endswith("json") or content_type == "text/plain"
 
 
 def reports_down(body: bytes) -> bool:
     """Check whether ``body`` states that the service as a whole is down."""
+    body = body.removeprefix(codecs.BOM_UTF8)
     try:
-        report = msgspec.json.decode(body, type=_Report)
+        report = msgspec.json.decode(body, type=dict[str, object])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return body.strip().strip(b'"').decode(errors="replace").lower() in _DOWN
-    words = (it.lower() for it in (report.status, report.capitalized_status) if isinstance(it, str))
-    return report.healthy is False or report.ok is False or not _DOWN.isdisjoint(words)
+        return _means_down(body.decode(errors="replace"))
+    fields = {_plain(name): value for name, value in report.items()}
+    verdict = next((fields[it] for it in _VERDICTS if it in fields), None)
+    if isinstance(verdict, dict):
+        verdict = verdict.get("code", verdict.get("status"))
+    return any(map(_means_down, (verdict, *map(fields.get, _FLAGS))))
+
+
+def _means_down(value: object) -> bool:
+    return value is False or (isinstance(value, str) and _plain(value) in _DOWN)
+
+
+def _plain(word: str) -> str:
+    return re.sub(r'[\s"_-]', "", word).lower()

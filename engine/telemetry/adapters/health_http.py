@@ -39,11 +39,15 @@ def get(
         OSError: the CA file of ``trust`` cannot be used.
     """
     is_tls = urlsplit(target.url).scheme == "https"
+    headers = {"Host": target.host} if target.host else {}
+    # Python's cookie classes reject names that browsers accept, such as ``cart[id]``, and add quotes.
+    pairs = (f"{name}={value}" for name, value in (cookies or {}).items())
+    if cookie := "; ".join(filter(str.isprintable, pairs)):
+        headers["Cookie"] = cookie
     return session.get(
         target.url,
         allow_redirects=False,
-        headers={"Host": target.host} if target.host else {},
-        cookies=cookies or None,
+        headers=headers,
         ssl=context_for(trust) if is_tls and trust is not None else False,
         server_hostname=target.name if is_tls and target.host else None,
         max_line_size=MAX_HEADER_BYTES,

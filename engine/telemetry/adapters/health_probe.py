@@ -257,7 +257,7 @@ async def answer_of(
 
     A redirect and status 429 pass: the service runs, and a rate limit says nothing about its health.
     """
-    said, _ = await _request(session, Target(url, host), trust, {})
+    said, _ = await _request(session, Target(url, host), trust, {}, is_health_check=True)
     if said.status == HTTPStatus.TOO_MANY_REQUESTS:
         warning = f"{url} is rate-limited (status 429) and only shows that the service runs. Exempt it from the limit."
         return Said(HealthAnswer.WELL, status=said.status, warning=warning)
@@ -298,7 +298,12 @@ def _is_unnamed(host: str | None) -> bool:
 
 
 async def _request(
-    session: aiohttp.ClientSession, target: Target, trust: Trust, cookies: dict[str, str]
+    session: aiohttp.ClientSession,
+    target: Target,
+    trust: Trust,
+    cookies: dict[str, str],
+    *,
+    is_health_check: bool = False,
 ) -> tuple[Said, str]:
     """Return the result of one request and where it redirects to. Adds the response's cookies to ``cookies``."""
     url = target.url
@@ -315,8 +320,8 @@ async def _request(
                 return Said(HealthAnswer.UNWELL, f"{url}: status {status}", status, reason), ""
             if location := location_of(response):
                 received = islice(response.cookies.items(), MAX_COOKIES)
-                cookies.update((name, it.value) for name, it in received)
-            elif await _reports_down(response):
+                cookies.update((name, it.coded_value) for name, it in received)
+            elif await _reports_down(response, is_health_check=is_health_check):
                 reason = probe_failures.REPORTS_DOWN
                 return Said(HealthAnswer.UNWELL, f"{url}: {reason}", status, reason), ""
             return Said(HealthAnswer.WELL, status=status), location
@@ -328,8 +333,9 @@ async def _request(
         return Said(answer, f"{url}: {reason if has_responded else error}", reason=reason), ""
 
 
-async def _reports_down(response: aiohttp.ClientResponse) -> bool:
-    if may_report_health(response.content_type):
+async def _reports_down(response: aiohttp.ClientResponse, *, is_health_check: bool) -> bool:
+    # PHP, Flask and Express label any text as HTML. Reading a visitor's page would count as latency.
+    if is_health_check or may_report_health(response.content_type):
         with suppress(TimeoutError, aiohttp.ClientError):
             async with asyncio.timeout(BODY_TIMEOUT_S):
                 return reports_down(await read_start(response, MAX_BODY_BYTES))

@@ -44,6 +44,18 @@ async def session() -> AsyncIterator[aiohttp.ClientSession]:
         (200, "application/health+json", '{"status": "fail"}', reasons.REPORTS_DOWN),
         (200, JSON, '{"healthy": false}', reasons.REPORTS_DOWN),
         (200, "text/plain", "Unhealthy\n", reasons.REPORTS_DOWN),
+        (200, JSON, '{"status": "KO"}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"status": "Not Ready"}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"status": false}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"status": {"code": "DOWN"}}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"state": "unavailable"}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"health": "false"}', reasons.REPORTS_DOWN),
+        (200, JSON, '{"isHealthy": false}', reasons.REPORTS_DOWN),
+        (200, JSON, '\ufeff{"status": "DOWN"}', reasons.REPORTS_DOWN),
+        (200, "text/html", '{"status": "DOWN"}', reasons.REPORTS_DOWN),
+        (200, "text/html", "<p>error</p>", ""),
+        (200, JSON, '{"status": "UP", "state": "failed", "error": false}', ""),
+        (200, JSON, '{"status": 0}', ""),
         (200, JSON, '{"status": "DEGRADED"}', ""),
         (200, JSON, '{"status": "UP", "components": {"mail": {"status": "DOWN"}}}', ""),
         (200, JSON, '[{"status": "DOWN"}]', ""),
@@ -214,3 +226,18 @@ def test_a_redirect_stays_within_the_site_and_at_its_address(
     target: Target, location: str, following: Target | None
 ) -> None:
     assert redirect_target(target, location) == following
+
+
+@pytest.mark.parametrize("cookie", ["cart[id]=1", "version=2", "session=a/b=="])
+async def test_a_cookie_of_a_redirect_is_sent_back_as_it_came(
+    session: aiohttp.ClientSession, cookie: str
+) -> None:
+    async def gate(request: web.Request) -> web.Response:
+        if request.headers.get("Cookie") == cookie:
+            return web.Response()
+        return web.Response(status=302, headers={"Location": "/shop", "Set-Cookie": cookie})
+
+    async with site(gate) as port:
+        said = await probe(session, f"http://127.0.0.1:{port}/")
+
+    assert (said.answer, said.status) == (WELL, 200)
