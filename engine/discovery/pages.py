@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import Iterable
 from http import HTTPStatus
 from typing import Any
+from urllib.parse import urljoin
 
 import aiohttp
 import msgspec
@@ -14,7 +15,7 @@ import msgspec
 from engine.discovery.from_prometheus import Metrics, metrics_of, that_count_calls
 from engine.discovery.site_requests import fetch_or_raise, is_catch_all
 from engine.orchestrators.found import Found, Looked, counted, kind_of
-from engine.orchestrators.health_pages import USUAL
+from engine.orchestrators.health_pages import USUAL, Answer
 from engine.printed import json_in
 from engine.telemetry.redirects import Target
 from engine.whole_answer import up_to
@@ -39,21 +40,29 @@ async def _with_page(session: aiohttp.ClientSession, service: Found) -> Found:
         return service
     usual = [f"http://{service.address_of(port)}{path}" for port in service.ports for path in USUAL]
     fallback = ""
-    for url in (*service.pages, *(usual if len(service.ports) <= MOST_PORTS else ())):
+    for tried in (*service.pages, *(usual if len(service.ports) <= MOST_PORTS else ())):
         try:
-            page = await fetch_or_raise(session, Target(url))
+            url, page = await _fetch_with_slash(session, tried)
         except TimeoutError:
             break  # Who is as slow as that has enough to do, and finishes what nobody awaits any more.
         except (aiohttp.ClientError, OSError, ValueError):
             continue
-        if page.status != HTTPStatus.OK:
+        if page.status not in (HTTPStatus.OK, HTTPStatus.NO_CONTENT):
             continue
-        if url in service.pages or not await is_catch_all(session, Target(url), page):
+        if tried in service.pages or not await is_catch_all(session, Target(url), page):
             return msgspec.structs.replace(service, health=url)
         if page.kind != "text/html":
             # Unlike an index.html, this is computed: it shows at least that the service answers.
             fallback = fallback or url
     return msgspec.structs.replace(service, health=fallback or service.health)
+
+
+async def _fetch_with_slash(session: aiohttp.ClientSession, url: str) -> tuple[str, Answer]:
+    """Return ``url`` and its response, after a redirect that only appends a slash, as Django's does."""
+    page = await fetch_or_raise(session, Target(url))
+    if page.leads_to and urljoin(url, page.leads_to) == f"{url}/":
+        return f"{url}/", await fetch_or_raise(session, Target(f"{url}/"))
+    return url, page
 
 
 async def look_at_any_prometheus(

@@ -29,6 +29,7 @@ MAX_FILES = 64
 MAX_AUTHORITIES = 8
 _FILE_ETAG = re.compile(r'(?:W/)?"[0-9a-f]+-[0-9a-f]+(?:-\w+)?"')
 """nginx and Apache derive the ETag of a file from its size and modification time."""
+_VARYING = re.compile(rb"[\w+/=-]{16,}|\d+")
 _PEM_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _WRONG_DATES = (probe_failures.CERTIFICATE_EXPIRED, probe_failures.CERTIFICATE_NOT_YET_VALID)
 
@@ -59,7 +60,14 @@ async def is_catch_all(session: aiohttp.ClientSession, target: Target, page: Ans
     """Check whether a path that cannot exist returns ``page`` too, as in a single-page application."""
     unknown = urljoin(target.url, f"/no-such-page-{secrets.token_hex(4)}")
     other = await fetch(session, Target(unknown, target.host))
-    return other is not None and is_same_page(page, other)
+    if other is None or (other.status, other.kind) != (page.status, page.kind):
+        return False
+    # Such a page may quote the path, or carry a nonce or a request ID.
+    paths = b"|".join(re.escape(urlsplit(it).path.encode()) for it in (unknown, target.url))
+    mine, theirs = (
+        it._replace(body=_VARYING.sub(b"0", re.sub(paths, b"", it.body))) for it in (page, other)
+    )
+    return is_same_page(page, other) or is_same_page(mine, theirs)
 
 
 class Visit(NamedTuple):

@@ -132,6 +132,43 @@ async def test_the_html_that_every_path_returns_is_no_health_check() -> None:
     assert [it.health for it in found] == [f"http://127.0.0.1:{real}/health", ""]
 
 
+@pytest.mark.parametrize(
+    ("kind", "other"),
+    [
+        ("text/html", "<script nonce={random}></script>"),
+        ("text/html", "<title>{path}</title>"),
+        ("application/json", '{{"code": 404, "path": "{path}"}}'),
+        ("application/json", '{{"code": 404, "request": "{random}"}}'),
+    ],
+)
+async def test_a_catch_all_page_that_varies_is_no_health_check(kind: str, other: str) -> None:
+    async def handle(request: web.Request) -> web.Response:
+        if request.path == "/health":
+            return web.json_response({"status": "UP"})
+        text = other.format(path=request.path, random=os.urandom(16).hex())
+        return web.Response(text=text, content_type=kind)
+
+    async with site(handle) as port:
+        (found,) = await with_health((_service("web", port),))
+
+    assert found.health == f"http://127.0.0.1:{port}/health"
+
+
+@pytest.mark.parametrize(("path", "status"), [("/health", 204), ("/health/", 200)])
+async def test_a_health_check_without_a_body_or_behind_a_slash_is_found(
+    path: str, status: int
+) -> None:
+    async def handle(request: web.Request) -> web.Response:
+        if f"{request.path}/" == path:
+            return web.Response(status=301, headers={"Location": path})
+        return web.Response(status=status if request.path == path else 404)
+
+    async with site(handle) as port:
+        (found,) = await with_health((_service("web", port),))
+
+    assert found.health == f"http://127.0.0.1:{port}{path}"
+
+
 def test_an_accepted_connection_is_no_call_to_its_peer() -> None:
     listener = Socket(1, "::", 3000, listens=True, peer="", peer_port=0)
     from_proxy = Socket(2, "172.18.0.3", 3000, listens=False, peer="172.18.0.2", peer_port=40_000)
