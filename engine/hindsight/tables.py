@@ -33,7 +33,9 @@ RELEASED = (
     "published", "release_date", "started_at", "started_on", *BEGAN,
 )  # fmt: skip
 """A release counts from when it went live. In GitHub's API, ``created_at`` is the date of its commit."""
-ENVIRONMENT = ("environment", "environment_name", "env", "deployment_environment", "stage")
+ENVIRONMENT = (
+    "environment", "environment_name", "env", "deployment_environment", "stage", "target", "namespace", "cluster",
+)  # fmt: skip
 ENDED = (
     "resolved_at",
     "resolved_on",
@@ -81,7 +83,11 @@ _NOT_PRODUCTION = re.compile(
     r"|integration|acceptance|(?:pre|non)_?prod(?:uction)?)\d*(?:_|$)"
 )
 _NEVER_DEPLOYED = frozenset({"skipped", "queued", "pending", "waiting", "blocked", "rejected"})
-_CLOCK_ONLY = re.compile(r"\d\d?:\d\d(?::\d\d)?(?:\s*[ap]\.?m\.?)?", re.IGNORECASE)
+_CLOCK_ONLY = re.compile(
+    r"\d\d?:\d\d(?::\d\d)?(?:\s*[ap]\.?m\.?)?(?: [a-z+-][\w/+:-]*)?", re.IGNORECASE
+)
+_ZONE_AFTER_OFFSET = re.compile(r"(Z|[+-]\d\d:\d\d)\[[\w/+-]+\]$")
+"""RFC 9557, as Java writes it: ``+02:00[Europe/Berlin]``."""
 Row = Mapping[str, object]
 
 
@@ -164,7 +170,7 @@ def _of_production(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
 
 def _is_unreleased(row: Row) -> bool:
     status = _plain(_words(_first(row, ("status", "state"))))
-    return status in _NEVER_DEPLOYED or _words(row.get("draft", "")).lower() == "true"
+    return status in _NEVER_DEPLOYED or _words(_first(row, ("draft", "is_draft"))).lower() == "true"
 
 
 def _times(
@@ -194,7 +200,11 @@ def _times(
 
 
 def _time_cell(row: Row, keys: Sequence[str]) -> str:
-    written = _words(_first(row, keys))
+    written = _ZONE_AFTER_OFFSET.sub(r"\1", _words(_first(row, keys)))
+    zone = _words(_first(row, ("timezone", "time_zone", "tz")))
+    if zone and ":" in written and not _HAS_ZONE.search(written):
+        # An unknown zone makes the time unreadable, which is better than one that is hours off.
+        written = f"{written} {zone_suffix(zone) or zone}"
     if _CLOCK_ONLY.fullmatch(written):  # The day has a column of its own.
         return f"{_words(_first(row, ('date', 'start_date', 'day')))} {written}"
     return written

@@ -77,3 +77,19 @@ def test_the_zone_in_a_column_title_dates_its_rows(zone, clock):
 def test_an_ambiguous_zone_is_named_in_the_error():
     with pytest.raises(Malformed, match=r"\(IST\).*offset"):
         pages_in("Created At (IST),Summary\n2026-07-01 12:00,x\n", NAMES, UTC)
+
+
+@pytest.mark.parametrize(
+    "table",
+    [
+        "time,namespace\n2026-07-01 11:00,shop-staging\n2026-07-01 12:00,shop",
+        "time,target\n2026-07-01 11:00,preview\n2026-07-01 12:00,production",
+        "publishedAt,isDraft\n0001-01-01T00:00:00Z,true\n2026-07-01T12:00:00Z,false",
+        "time,Time Zone\n2026-07-01 14:00,Europe/Berlin",
+        "time,timezone\n2026-07-01T12:00:00Z,Europe/Berlin",
+        "Date,Time (UTC+2)\n2026-07-01,14:00",
+        "time\n2026-07-01T14:00:00+02:00[Europe/Berlin]",
+    ],
+)
+def test_only_the_production_release_is_read_and_at_its_true_time(table):
+    assert [it.at_s for it in changes_in(table, NAMES, UTC).found] == [NOON_S]
