@@ -14,6 +14,7 @@ from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.strangers import Strangers
 from engine.telemetry.unread_forms import AT_SENDER, UnreadForms
+from engine.url_passwords import mask_url_passwords
 
 MAX_WHY = 300
 MAX_SOURCES = 2_000
@@ -180,7 +181,7 @@ class SourceRegister:
 
 def _short(why: str) -> str:
     """A reason without secrets, on one line."""
-    return " ".join(redact(why[: 2 * MAX_WHY]).split())[:MAX_WHY]
+    return " ".join(redact(mask_url_passwords(why[: 2 * MAX_WHY])).split())[:MAX_WHY]
 
 
 __all__ = ["STRANGE", "Source", "SourceRegister", "SourceState"]
