@@ -33,6 +33,7 @@ NOT_FROM_AFAR = (
 )
 PIPE_CLOSED = 141
 """128 + SIGPIPE: the reader of our output has gone."""
+ALIASES = {"node": "place"}
 
 
 class Command(NamedTuple):
@@ -540,6 +541,15 @@ def chosen_command(arguments: list[str]) -> str | None:
     return next((word for word in arguments if not word.startswith("-")), None)
 
 
+def without_alias(arguments: list[str]) -> list[str]:
+    """Return ``arguments`` with an alias of a command replaced by its name in ``COMMANDS``."""
+    chosen = chosen_command(arguments)
+    if chosen is None or chosen not in ALIASES:
+        return arguments
+    at = arguments.index(chosen)
+    return [*arguments[:at], ALIASES[chosen], *arguments[at + 1 :]]
+
+
 def make_parser(chosen: str | None) -> argparse.ArgumentParser:
     """The parser with all commands by name, and the chosen one with all it takes."""
     parser = OneLineParser(
@@ -613,6 +623,7 @@ def internal_error_line(error: BaseException) -> str:
 
 def main(arguments: list[str]) -> int:
     """Run the command that ``arguments`` name and return its exit code."""
+    arguments = without_alias(arguments)
     chosen = chosen_command(arguments)
     why_not = unsuitable(sys.platform, sys.version_info[:2], chosen)
     if why_not and chosen != "doctor":

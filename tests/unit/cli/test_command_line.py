@@ -144,3 +144,11 @@ def test_the_consoles_question_is_answered_out_of_a_run_here(
     with pytest.raises(StopIteration) as ended:
         next(told)
     assert ended.value.value == "judge"
+
+
+def test_node_is_an_alias_of_place(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as exit_:
+        main.main(["node", "list", "--help"])
+
+    assert exit_.value.code == 0
+    assert "--json" in capsys.readouterr().out
