@@ -1,5 +1,6 @@
 """What ``docker ps``, ``inspect`` and ``events`` tell of containers; of Podman's too, behind the same tool (pure)."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import takewhile
@@ -27,6 +28,8 @@ ID_DIGITS = 12
 
 _CANNOT_RUN = (126, 127)
 """Exit codes of a shell for a command that is not executable or not found."""
+_NO_SUCH_COMMAND = re.compile(r"\b(?:ba|da|a)?sh: .{1,200}: (?:command )?not found")
+"""A shell's message, for checks that end in ``|| exit 1``."""
 
 
 class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
@@ -40,7 +43,8 @@ class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
     def could_not_run(self) -> bool:
         """Whether the check's own command is missing, which says nothing about the service."""
         is_missing = self.exit_code != 0 and (
-            "executable file not found" in self.output or ": not found" in self.output
+            "executable file not found" in self.output
+            or _NO_SUCH_COMMAND.search(self.output) is not None
         )
         return is_missing or self.exit_code in _CANNOT_RUN
 
