@@ -104,3 +104,10 @@ def test_a_renamed_file_is_not_read_twice(tmp_path: Path) -> None:
     append(path, "two")
 
     assert read(tail) == ["two"]
+
+
+def test_a_name_with_microseconds_is_followed_as_loguru_writes_it(tmp_path: Path) -> None:
+    newer = tmp_path / "shop_2026-05-13_08-00-01_654321.log"
+    newer.touch()
+
+    assert current_file(str(tmp_path / "shop_2026-05-12_10-11-12_123456.log")) == newer
