@@ -62,7 +62,7 @@ def _of_alertmanager(alert: object) -> Alarm:
     if not service:
         raise Unreadable(f"no label names its service: add one of {', '.join(SERVICE_LABELS)}")
     status = alert.get("status")
-    if status not in {"firing", "resolved"}:
+    if status not in ("firing", "resolved"):
         raise Unreadable(f"status is {str(status)[:40]!r} instead of 'firing' or 'resolved'")
     begun = _time(alert.get("startsAt"), "startsAt")
     # An end before the beginning is Go's way to write that there is none.

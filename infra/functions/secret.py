@@ -30,7 +30,7 @@ def is_signed(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
         return False
     if abs(now_s - int(sent_at)) > MAX_AGE_S:
         return False
-    return hmac.compare_digest(signature(_secret(), int(sent_at), body), shown)
+    return shown.isascii() and hmac.compare_digest(signature(_secret(), int(sent_at), body), shown)
 
 
 def is_token(shown: str) -> bool:
