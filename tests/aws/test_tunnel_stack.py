@@ -87,7 +87,8 @@ def test_who_may_look_can_do_what_the_command_does_and_no_more(prod_assembly: Pa
 
     # Beside its own calls: the stack is asked where the tunnel is, and a table's key is used for its reader.
     beside = {"cloudformation:DescribeStacks", "iam:PassRole", "kms:Decrypt"}
-    assert actions == needed_actions(["infra/screens"]) | beside
+    of_plugin = {"ssm:ResumeSession", "ssm:TerminateSession", "ssmmessages:OpenDataChannel"}
+    assert actions == needed_actions(["infra/screens"]) | beside | of_plugin
     assert "*" not in [resource for it in rights for resource in listed(it["Resource"])]
     # Nobody has it unasked, and who has it enters no task of the swarm.
     assert not {"Users", "Groups", "Roles"} & policy["Properties"].keys()

@@ -36,7 +36,7 @@ def test_a_keymap_says_which_key_does_what(tmp_path: Path) -> None:
         ('keys = "x"\n', "only two tables"),
         ('[colours]\nred = "x"\n', "only two tables"),
         ("[keys\n", "keys.toml"),
-        (b"\xff\xfe", "keys.toml"),
+        (b"\xff\xfe\x00", "keys.toml"),
     ],
 )
 def test_a_wrong_keymap_gets_one_clear_error(
