@@ -20,12 +20,12 @@ from engine.agents.aftermath import SETTLED_SPAN_MS as SETTLED_SPAN_MS
 from engine.agents.aftermath import recovered as recovered
 from engine.agents.aftermath import worse as worse
 from engine.agents.backlogs import backlogs
-from engine.agents.beyond_repair import REPEATED, insists
+from engine.agents.beyond_repair import REPEATED
 from engine.agents.complaints import standing_complaint
-from engine.agents.exception_surges import outcry
 from engine.agents.judgement import Judgement
 from engine.agents.lasting_trouble import lasting
 from engine.agents.left_in_peace import calm_from_ms, dependents_of, is_stopped
+from engine.agents.old_logs import logs_a_fault, logs_errors, rests_on_old_lines
 from engine.agents.own_questions import SAID_PERMILLE, broken_promises
 from engine.agents.prediction import forecasts
 from engine.agents.quitting import has_quit, has_quit_unmissed, misses_stopped
@@ -79,7 +79,7 @@ def anomalies(
 ) -> tuple[Anomaly, ...]:
     """What is off its habit now, likeliest first; alerts alone while the window cannot say.
 
-    Calls that were made until ``over_ms`` belong to an incident that is over.
+    Calls and log lines until ``over_ms`` belong to an incident that is over.
     """
     found = sudden(window, manifest, now_ms, over_ms)
     if _can_say(window, now_ms):
@@ -88,6 +88,7 @@ def anomalies(
             it
             for it in lasting(window, manifest, now_ms)
             if now_ms - calm.get(it.signal.service, 0) >= LASTS_MS
+            and not rests_on_old_lines(window, it.signal, over_ms, now_ms)
         ]
     found.sort(key=lambda anomaly: -anomaly.likelihood_permille)
     likeliest: dict[Signal, Anomaly] = {}
@@ -110,7 +111,7 @@ def sudden(
             found += _of_link(window, link, series, now_ms, over_ms, requests.get(link[1], 0))
         found += _of_probes(window, manifest, now_ms, over_ms, requests)
         found += _of_liveness(window, manifest, now_ms, calm, over_ms)
-        found += _of_causes(window, manifest, now_ms, calm)
+        found += _of_causes(window, manifest, now_ms, calm, over_ms)
         found += backlogs(window, manifest, now_ms)
         found += _of_complaints(window, manifest, now_ms, calm)
         found += [forecast.anomaly for forecast in forecasts(window, now_ms)]
@@ -296,7 +297,7 @@ def _of_alerts(window: SlidingWindow, manifest: Manifest) -> list[Anomaly]:
 
 
 def _of_causes(
-    window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int]
+    window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int], over_ms: int
 ) -> list[Anomaly]:
     """Services whose logs go on naming what is wrong, whether requests fail or not."""
     return [
@@ -304,11 +305,12 @@ def _of_causes(
         for spec in manifest.service
         if (
             now_ms - calm.get(spec.name, 0) >= SAID_MS
-            and (insists(window, spec.name, now_ms) or outcry(window, spec.name, now_ms))
+            and logs_a_fault(window, spec.name, over_ms, now_ms)
         )
         or (
             now_ms >= calm.get(spec.name, 0)
             and misses_stopped(window, spec.name, now_ms, recently=True)
+            and logs_errors(window, spec.name, over_ms, now_ms)
         )
     ]
 

@@ -30,11 +30,12 @@ from engine.projection.accounts import told
 from engine.projection.alarms import FROZEN, handed_over, violated, while_frozen
 from engine.projection.check_facts import failed_checks
 from engine.projection.commands import NOTHING, commands_in_words, proposal_to_show
+from engine.projection.current_failures import current_failures
 from engine.projection.holding import UNDER_WAY, held_back
 from engine.projection.incident import why_no_plan
 from engine.resources.bindings import Binding
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.teller.situation import LOG_LINE, OLD_LOG_LINE, Alarm, Fact, Stage, Trouble
+from engine.teller.situation import LOG_LINE, OLD_LOG_LINE, Alarm, Fact, Failure, Stage, Trouble
 from engine.vocabulary import (
     Acknowledged,
     IncidentKey,
@@ -84,6 +85,10 @@ def troubles(
             accounts[incident.key],
             why_no_plan(incident, window, now_ms),
             now_ms,
+            current_failures(
+                *(incident, council, window, accounts[incident.key]),
+                *(opened_ms.get(incident.key, 0), now_ms, feelings),
+            ),
         )
         for incident in waiting
     ]
@@ -111,6 +116,7 @@ def _trouble(
     account: Account,
     no_plan: str = "",
     now_ms: int = 0,
+    failures: tuple[Failure, ...] = (),
 ) -> Trouble:
     stage = Stage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
     joined = joined_subjects(incident, council)
@@ -152,6 +158,7 @@ def _trouble(
         ),
         is_undiagnosed=not account.suspects,
         template=account.suspects[0].line if account.suspects else "",
+        failures=failures,
     )
 
 

@@ -4,6 +4,7 @@ A reason is one of our own phrases and never text from a response. It can theref
 notification, and a node cannot use it to send arbitrary text.
 """
 
+from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -27,6 +28,8 @@ TLS_HANDSHAKE = "TLS handshake failed"
 PROBE, HEALTH_CHECK = "probe", "health check"
 CURRENT_MS = 90_000
 """How long a failure counts without a newer result. The engine itself checks once a minute."""
+RECENT_RESULTS = 4
+"""A reason that occurs twice among this many results of a check is not chance."""
 
 
 def status_reason(status: int) -> str:
@@ -74,11 +77,29 @@ def reason_in(text: str) -> str:
     return reason if check in (PROBE, HEALTH_CHECK) and reason in _REASONS else ""
 
 
+class _Results:
+    """The latest reasons of one check. A success is an empty string."""
+
+    def __init__(self) -> None:
+        self.reasons: deque[str] = deque(maxlen=RECENT_RESULTS)
+        self.at_ms = self.since_ms = 0
+        self.other_ms = -1
+
+    def add(self, reason: str, at_ms: int) -> None:
+        if not self.reasons:
+            self.since_ms = at_ms
+        elif reason != self.reasons[-1]:
+            self.since_ms, self.other_ms = at_ms, self.at_ms
+        self.reasons.append(reason)
+        self.at_ms = at_ms
+
+
 class CheckFailures:
     """The checks whose latest result was a failure. Holds at most two entries for each service."""
 
     def __init__(self) -> None:
         self._latest: dict[tuple[str, str], CheckFailure] = {}
+        self._results: dict[tuple[str, str], _Results] = {}
 
     def note(self, seen: Observation) -> None:
         """Record the result in ``seen``, if it is that of a probe or a health check."""
@@ -89,10 +110,23 @@ class CheckFailures:
             key, reason = (PROBE, seen.callee), seen.reason
         else:
             return
+        self._results.setdefault(key, _Results()).add(reason, seen.at_ms)
         if reason in _REASONS:
             self._latest[key] = CheckFailure(*key, reason, seen.at_ms)
         else:
             self._latest.pop(key, None)
+
+    def is_repeated(self, failure: CheckFailure) -> bool:
+        """Check whether the reason of a current failure occurred more than once recently."""
+        return self._results[failure.check, failure.service].reasons.count(failure.reason) > 1
+
+    def since_ms(self, failure: CheckFailure) -> int:
+        """Return since when every result of the check has had the reason of a current failure."""
+        return self._results[failure.check, failure.service].since_ms
+
+    def other_result_ms(self, failure: CheckFailure) -> int:
+        """Return when the check last passed or failed for another reason, or -1 if it never did."""
+        return self._results[failure.check, failure.service].other_ms
 
     def current(self, now_ms: int = 0, service: str | None = None) -> Iterator[CheckFailure]:
         """Yield the current failures, health checks first; only those of ``service`` if it is given.

@@ -6,7 +6,7 @@ import msgspec
 
 from engine.codec import digest_of
 from engine.teller.message import Message
-from engine.teller.novelty import CauseHistory, fault_of
+from engine.teller.novelty import CauseHistory, FailureHistory, fault_of
 from engine.teller.situation import Alarm, Fact, Situation, Stage, Trouble
 
 MOST_OWN = 5
@@ -65,6 +65,7 @@ class Case(msgspec.Struct, omit_defaults=True):
     revision: int = 0
     """The board's revision when the case last had a new incident or a new cause."""
     was_urgent: bool = False
+    failures: FailureHistory = msgspec.field(default_factory=FailureHistory)
 
     @property
     def title(self) -> str:
@@ -120,6 +121,7 @@ class Board(msgspec.Struct, omit_defaults=True):
         self.cases = [it for it in self.cases if _is_kept(it, now_ms, standing)]
         for case in self.cases:
             case.causes.keep_only(case.open)
+            case.failures.keep_only(case.open)
             if case.shared and not case.was_urgent and _stage(case, now_ms).is_urgent:
                 # The summary may be urgent already, so its stage would not show this.
                 case.was_urgent = True
@@ -160,10 +162,14 @@ class Board(msgspec.Struct, omit_defaults=True):
             if case.open.keys() <= {trouble.key} and trouble.since_ms:
                 case.since_ms = trouble.since_ms
         if trouble.key not in case.open:
+            case.failures.end_all_but(trouble.failures)
+        if case.failures.observe(trouble, case.causes, now_ms):
+            self._revise(case)
+        if trouble.key not in case.open:
             case.times += 1
             if not case.open and case.ended_ms and case.again < FLAPS:
                 case.since_ms = trouble.since_ms or now_ms
-        case.open[trouble.key] = case.last = trouble
+        case.open[trouble.key] = case.last = case.failures.named(trouble)
         case.ended_ms, case.how, case.was, case.left = 0, "", "", ""
 
     def _revise(self, case: Case) -> None:

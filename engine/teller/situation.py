@@ -75,6 +75,20 @@ class Fact(msgspec.Struct, frozen=True, array_like=True):
         return self.label in (LOG_LINE, OLD_LOG_LINE, TRACE)
 
 
+class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A failure that the engine sees while an incident is open, whatever the diagnosis is."""
+
+    text: str
+    """Identifies the failure and names it: ``nginx probe: TLS certificate expired``."""
+    service: str = ""
+    is_confirmed: bool = False
+    """False while the failure may be chance or the effect of a repair."""
+    is_initial: bool = False
+    """Whether the failure was there when the incident opened."""
+    is_explained: bool = False
+    """Whether the failure is left to another incident."""
+
+
 class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
     """One thing that is wrong: an incident, or something about the swarm itself."""
 
@@ -109,6 +123,7 @@ class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether ``fault`` is only a stand-in because no cause is suspected yet."""
     template: str = ""
     """Template of the log line that supports the diagnosis. Empty if there is none."""
+    failures: tuple[Failure, ...] = ()
 
 
 class Ended(msgspec.Struct, frozen=True, array_like=True):

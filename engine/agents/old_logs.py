@@ -1,0 +1,51 @@
+"""Whether a log still shows a fault after an incident has ended. No I/O."""
+
+from engine.agents.beyond_repair import LATELY_MS, LOUD, REPEATED, insists, line_of_cause
+from engine.agents.exception_surges import LOUD_LEVELS, outcry
+from engine.agents.lasting_trouble import onsets_ms
+from engine.agents.quitting import LOGGED_MS
+from engine.telemetry.sliding_window import LogCount, SlidingWindow
+from engine.vocabulary import ServiceName, Signal, SignalKind
+
+IN_TRANSIT_MS = 1_000
+"""Lines that are read this soon after the end of an incident may have been written before it."""
+BEFORE_ONSET_MS = 30_000
+"""The first lines of an anomaly may be this much older than its estimated onset."""
+
+
+def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now_ms: int) -> bool:
+    """Check whether ``service`` repeats a known cause or a new exception, also after ``ended_ms``."""
+    if insists(window, service, now_ms) and (named := line_of_cause(window, service, now_ms)):
+        lines = _lines_after(window, service, ended_ms, now_ms, LATELY_MS)
+        if sum(it.count for it in lines if it.cause == named.cause) >= REPEATED:
+            return True
+    thrown = outcry(window, service, now_ms)
+    return thrown is not None and any(
+        it.template == thrown.template for it in _lines_after(window, service, ended_ms, now_ms)
+    )
+
+
+def logs_errors(window: SlidingWindow, service: ServiceName, ended_ms: int, now_ms: int) -> bool:
+    """Check whether ``service`` has logged an error after ``ended_ms``."""
+    return any(it.level in LOUD_LEVELS for it in _lines_after(window, service, ended_ms, now_ms))
+
+
+def rests_on_old_lines(window: SlidingWindow, signal: Signal, ended_ms: int, now_ms: int) -> bool:
+    """Check whether a lasting log anomaly has had no unusual line since ``ended_ms``."""
+    if signal.kind is not SignalKind.LOGS or now_ms - ended_ms > LOGGED_MS:
+        return False
+    onset_ms = onsets_ms(window, now_ms).get(signal, now_ms)
+    usual = {it.template for it in window.logs(signal.service, 0, onset_ms - BEFORE_ONSET_MS)}
+    lines = _lines_after(window, signal.service, ended_ms, now_ms)
+    return not any(it.level in LOUD and it.template not in usual for it in lines)
+
+
+def _lines_after(
+    window: SlidingWindow,
+    service: ServiceName,
+    ended_ms: int,
+    now_ms: int,
+    span_ms: int = LOGGED_MS,
+) -> list[LogCount]:
+    from_ms = ended_ms + IN_TRANSIT_MS if ended_ms else 0
+    return window.logs(service, max(from_ms, now_ms - span_ms), now_ms)
