@@ -35,6 +35,7 @@ from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.local_status import LocalStatus
 from engine.telemetry.adapters.prometheus_api import PrometheusQueries
 from engine.telemetry.adapters.promise import PromiseKept, entry_of
+from engine.telemetry.environments import EnvironmentFilter
 from engine.telemetry.followed_logs import FollowedLogs
 from engine.telemetry.logs import LineSink
 from engine.telemetry.process_numbers import ProcessNumbers
@@ -128,6 +129,7 @@ class Sources:
         )
         names = self._hearing.names if manifest is not None else None
         if names is not None:
+            names.environments = EnvironmentFilter(settings.environment)
             for service, url in settings.health.items():
                 names.note_host(settings.host.get(service) or host_in(url), service)
             if settings.promise is not None:

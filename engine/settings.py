@@ -254,9 +254,14 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     host: dict[str, HostName] = {}
     """By service: as which host its health page is asked, where the address there has no name."""
     changes: Changes | None = None
+    environment: str | tuple[str, ...] = ()
+    """The environment that this instance monitors. Telemetry that names another one is left out."""
 
     def __post_init__(self) -> None:
-        """Reject a health check whose address cannot be requested."""
+        """Reject an empty environment name, and a health check whose address cannot be requested."""
+        for name in (self.environment,) if isinstance(self.environment, str) else self.environment:
+            if not any(map(str.isalnum, name)):
+                raise ValueError(f'environment: {name!r} is not a name. Use one like "production"')
         for service, url in self.health.items():
             _check_url(f"health of {service!r}", url)
 

@@ -14,7 +14,7 @@ __all__ = ["is_awaited", "take_up"]
 
 _AT_ONCE = frozenset(
     {
-        *("alerts", "cloudwatch", "doors", "health", "host"),
+        *("alerts", "cloudwatch", "doors", "environment", "health", "host"),
         *("limit", "log", "mcp", "prometheus", "promise"),
     }
 )

@@ -139,7 +139,7 @@ def _health_of(source: SourceState) -> Health:
         return Health.WARN if source.loses else Health.UNKNOWN
     if not source.speaks:
         return Health.BROKEN
-    return Health.WARN if source.loses else Health.OK
+    return Health.WARN if source.loses or source.warns else Health.OK
 
 
 def _mender(binding: Binding) -> str:

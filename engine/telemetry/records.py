@@ -130,3 +130,5 @@ class Batch(msgspec.Struct, frozen=True):
     """Of the rejected, those whose only fault is a name that no service has."""
     unclear: tuple[str, ...] = ()
     """Log lines that say nothing of how bad they are, the first ones."""
+    warning: str = ""
+    """What the user should know about records that were kept."""

@@ -6,10 +6,11 @@ services is nobody's name: a wrong guess would blame, and perhaps restart, the w
 
 import re
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Protocol
 
 from engine.host_names import domain_of, host_in, is_address, own_label
+from engine.telemetry.environments import EnvironmentFilter
 from engine.vocabulary import ServiceName
 
 MAX_CACHED = 2_048
@@ -78,6 +79,7 @@ class ServiceNames:
         self._hosts: dict[str, ServiceName | None] = {}
         self._domains: dict[str, None] = {}
         self._namespaces: dict[ServiceName, str] = {}
+        self.environments = EnvironmentFilter()
         for alias, name in sorted(others):
             self.note_host(alias, name)
 
@@ -127,6 +129,11 @@ class ServiceNames:
         name = self.match(text)
         own = self._namespaces.get(name, namespace) if name else namespace
         return f"{text}@{namespace[:MAX_NAMESPACE]}" if namespace not in ("", own) else text
+
+    def environment_warning(self, text: str, labels: Mapping[str, str]) -> str:
+        """Return a warning if ``text`` names a service and ``labels`` a non-production environment."""
+        name = self.match(text)
+        return self.environments.warning(name, labels) if name else ""
 
     def match_host(self, host: str) -> ServiceName | None:
         """The service behind a DNS name: the whole of it, else its first label in a domain of the fleet's.

@@ -22,6 +22,8 @@ LATE_AFTER = 3
 """Periods without a word after which a source that speaks in periods has fallen silent."""
 NEWS_MS = 60_000
 """So long what was left out is news."""
+WARNING_MS = 24 * 3_600_000
+"""How long a warning is shown. Alerts are too rare for ``NEWS_MS``."""
 
 
 class SourceState(msgspec.Struct, frozen=True):
@@ -44,6 +46,8 @@ class SourceState(msgspec.Struct, frozen=True):
     """Which of its lines were understood least, with one masked example; empty where all were."""
     setting: str = ""
     """The setting that would read them."""
+    warns: bool = False
+    """Whether ``why`` has a warning about records that were kept."""
 
 
 STRANGE = "is no service of the manifest"
@@ -77,6 +81,7 @@ class Source:
         self._lost_ms = 0
         self._fails = False
         self._why = ""
+        self._warning, self._warned_ms = "", 0
 
     def took(self, batch: Batch, now_ms: int, names: ServiceNames | None = None) -> None:
         """A batch came; with the ``names`` of a manifest, one that means no service of it is told of."""
@@ -84,6 +89,8 @@ class Source:
             self.spoke(now_ms, len(batch.records))
         if batch.rejected:
             self.drop(now_ms, batch.rejected, batch.why)
+        if batch.warning:
+            self._warning, self._warned_ms = _short(batch.warning), now_ms
         if batch.unclear:
             for line in batch.unclear:
                 self._forms.unclear(line)
@@ -126,6 +133,10 @@ class Source:
         if self._fails:
             self._fails, self._why = False, ""
 
+    def clear_warning(self) -> None:
+        """Drop the warning, which changed settings may have made obsolete."""
+        self._warning = ""
+
     def state(self, now_ms: int) -> SourceState:
         """How it is at ``now_ms``."""
         # Where the clock was set back it spoke in time, and is late from now on.
@@ -139,7 +150,11 @@ class Source:
             why = why or "no data has arrived recently"
         loses = now_ms - self._lost_ms < NEWS_MS
         counted = (self._spoke_ms, self.taken, self.left_out)
-        return SourceState(self.name, speaks, loses, *counted, why, self.unread, self.setting)
+        warning = self._warning if now_ms - self._warned_ms < WARNING_MS else ""
+        why = "; ".join(filter(None, (why, warning)))
+        return SourceState(
+            self.name, speaks, loses, *counted, why, self.unread, self.setting, bool(warning)
+        )
 
 
 class SourceRegister:
@@ -158,6 +173,7 @@ class SourceRegister:
             known = self._former.pop(name, None) or Source(name, strangers=self.strangers)
             known.every_ms, known.hint = every_ms, hint
             known.answers()  # What went wrong before may be mended.
+            known.clear_warning()
             if len(self._sources) < MAX_SOURCES:
                 self._sources[name] = known
         return known

@@ -99,6 +99,7 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
         raise Malformed(f"Alertmanager: version {message.version[:8]!r} instead of '4'")
     alerts, rejected, why = [], message.truncatedAlerts, ""
     strangers: list[Alert] = []
+    warning = ""
     for found in message.alerts:
         labels = {key: str(value) for key, value in found.labels.items() if value is not None}
         if _tells_of_no_trouble(labels):
@@ -108,11 +109,11 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
                 rejected, why = rejected + 1, why or _unjudged(labels, trouble)
             continue
         service, subject = _service(labels, names)
-        qualified = names.qualify(service, namespace_of(labels, subject)) if names else service
-        if qualified != service:
-            rejected += 1
-            why = why or f"an alert about {qualified!r}; {service} runs in another namespace"
-            continue
+        if names is not None:
+            if elsewhere := _from_elsewhere(labels, service, subject, names):
+                rejected, why = rejected + 1, why or elsewhere
+                continue
+            warning = warning or names.environment_warning(service, labels)
         alert = _alert(found, labels, service)
         if alert is None:
             rejected += 1
@@ -123,7 +124,17 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
             alerts.append(alert)
     if message.truncatedAlerts and not why:
         why = "alerts that their sender left out; raise its max_alerts"
-    return Batch(tuple(alerts), rejected, why, strangers=tuple(strangers))
+    return Batch(tuple(alerts), rejected, why, strangers=tuple(strangers), warning=warning)
+
+
+def _from_elsewhere(
+    labels: Mapping[str, str], service: str, subject: str, names: ServiceNames
+) -> str:
+    """Return why an alert belongs to another namespace or environment, or "" if it does not."""
+    qualified = names.qualify(service, namespace_of(labels, subject))
+    if qualified != service:
+        return f"an alert about {qualified!r}; {service} runs in another namespace"
+    return names.environments.objection(labels)
 
 
 def _tells_of_no_trouble(labels: Mapping[str, str]) -> bool:

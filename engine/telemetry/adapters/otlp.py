@@ -31,7 +31,7 @@ from engine import bounded_json
 from engine.bounded_json import TooMuch, uncollected
 from engine.codec import Malformed
 from engine.telemetry.adapters import log_lines, otlp_parts
-from engine.telemetry.adapters.otlp_attributes import Told, service_of
+from engine.telemetry.adapters.otlp_attributes import Told, environment_labels, service_of
 from engine.telemetry.adapters.otlp_json import fields_of
 from engine.telemetry.adapters.otlp_logs import log_of
 from engine.telemetry.adapters.otlp_points import Teller, points
@@ -42,6 +42,7 @@ from engine.telemetry.service_names import ServiceNames
 
 if TYPE_CHECKING:
     from google.protobuf.descriptor import Descriptor
+    from opentelemetry.proto.resource.v1.resource_pb2 import Resource
 
 MAX_DEPTH = 32
 """Levels that a JSON request may nest; OTLP's own need twelve."""
@@ -75,8 +76,9 @@ def read(signal: Signal, body: bytes, *, json: bool, names: ServiceNames | None 
     try:
         with uncollected():
             request, unclear = _request_in(signal, body, json=json), list[str]()
-            batch = _collect(_WALKS[signal](request, unclear, names))
-            return structs.replace(batch, unclear=tuple(unclear)) if unclear else batch
+            resources = _Resources(names)
+            batch = _collect(_WALKS[signal](request, unclear, resources))
+            return structs.replace(batch, unclear=tuple(unclear), warning=resources.warning)
     except TooMuch as error:
         raise TooMuch(f"OTLP {signal}: {error}; send smaller batches") from None
     except (Malformed, DecodeError) as error:
@@ -135,6 +137,29 @@ Step = Callable[[], Iterable[Record]]
 """One row of the request, not yet read. ``tuple`` stands for whatever rows are grouped by: nothing to read, but counted."""
 
 
+class _Resources:
+    """Reads the service and the environment of each resource of one request."""
+
+    def __init__(self, names: ServiceNames | None) -> None:
+        self._names = names
+        self.warning = ""
+
+    def read(self, resource: "Resource") -> tuple[str, Step | None]:
+        """Return the service, and for another environment the step that rejects each of its rows."""
+        names = self._names
+        service = service_of(resource, names)
+        if names is None:
+            return service, None
+        labels = environment_labels(resource)
+        self.warning = self.warning or names.environment_warning(service, labels)
+        objection = names.environments.objection(labels)
+        return service, partial(_reject, objection) if objection else None
+
+
+def _reject(why: str) -> Iterable[Record]:
+    raise Unusable(why)
+
+
 def _collect(steps: Iterator[Step]) -> Batch:
     records: list[Record] = []
     rejected, why = 0, ""
@@ -151,42 +176,43 @@ def _collect(steps: Iterator[Step]) -> Batch:
 
 
 def _metrics(
-    request: ExportMetricsServiceRequest, _unclear: list[str], names: ServiceNames | None
+    request: ExportMetricsServiceRequest, _unclear: list[str], resources: _Resources
 ) -> Iterator[Step]:
     for resource in request.resource_metrics:
         yield tuple
-        service, told = service_of(resource.resource, names), Told(resource.resource)
+        service, reject = resources.read(resource.resource)
+        told = Told(resource.resource)
         for scope in resource.scope_metrics:
             yield tuple
             teller = Teller(service, told.source_of(scope.scope.name))
             for metric in scope.metrics:
                 yield tuple
-                yield from points(teller, metric)
+                yield from (reject or it for it in points(teller, metric))
 
 
 def _logs(
-    request: ExportLogsServiceRequest, unclear: list[str], names: ServiceNames | None
+    request: ExportLogsServiceRequest, unclear: list[str], resources: _Resources
 ) -> Iterator[Step]:
     for resource in request.resource_logs:
         yield tuple
-        service = service_of(resource.resource, names)
+        service, reject = resources.read(resource.resource)
         for scope in resource.scope_logs:
             yield tuple
             reader = log_lines.LogReader(log_lines.Format.PLAIN, service)
             for row in scope.log_records:
-                yield partial(log_of, service, row, reader, unclear)
+                yield reject or partial(log_of, service, row, reader, unclear)
 
 
 def _traces(
-    request: ExportTraceServiceRequest, _unclear: list[str], names: ServiceNames | None
+    request: ExportTraceServiceRequest, _unclear: list[str], resources: _Resources
 ) -> Iterator[Step]:
     for resource in request.resource_spans:
         yield tuple
-        service = service_of(resource.resource, names)
+        service, reject = resources.read(resource.resource)
         for scope in resource.scope_spans:
             yield tuple
             for row in scope.spans:
-                yield partial(span_of, service, row)
+                yield reject or partial(span_of, service, row)
 
 
 _REQUESTS: dict[Signal, type[Message]] = {

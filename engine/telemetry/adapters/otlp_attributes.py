@@ -4,6 +4,7 @@ import zlib
 from typing import TYPE_CHECKING
 
 from engine.telemetry.adapters.series import Unusable
+from engine.telemetry.environments import LABELS
 from engine.telemetry.records import MAX_NAME
 from engine.telemetry.service_names import ServiceNames
 
@@ -50,6 +51,12 @@ def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
         "",
     )
     return fleet.qualify(service, said.get(NAMESPACE, "")) if fleet else service
+
+
+def environment_labels(resource: "Resource") -> dict[str, str]:
+    """Return the attributes of ``resource`` that may name its environment."""
+    pairs = resource.attributes[:MAX_TOLD]
+    return {it.key: it.value.string_value for it in pairs if it.key in LABELS}
 
 
 class Told:

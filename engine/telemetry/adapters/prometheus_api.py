@@ -80,16 +80,19 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
     if answer.data.resultType != "matrix":
         raise Malformed(f"Prometheus, {query.metric}: {answer.data.resultType!r} is no matrix")
     points: list[Point] = []
-    rejected, why = 0, ""
+    rejected, why, warning = 0, "", ""
     with uncollected():
         for row in answer.data.result:
             try:
-                points += _points(row, query, names)
+                found = _points(row, query, names)
+                points += found
+                if found and names is not None:
+                    warning = warning or names.environment_warning(found[0].service, row.metric)
             except (Unusable, ValueError) as error:
                 rejected, why = rejected + 1, why or str(error)
             row.values.clear()  # What was decoded makes room for what becomes of it.
     points.sort(key=lambda point: point.t)
-    return Batch(tuple(points), rejected, why)
+    return Batch(tuple(points), rejected, why, warning=warning)
 
 
 def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[Point]:
@@ -100,6 +103,8 @@ def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[Point]:
     if not service or len(service) > MAX_NAME:
         raise Unusable(f"a series without the label {query.service_label!r}")
     if names is not None:
+        if objection := names.environments.objection(row.metric):
+            raise Unusable(objection)
         service = names.qualify(service, namespace_of(row.metric))
     name = series_name(query.metric, labels)
     values = ((t, float(text)) for t, text in row.values)

@@ -127,7 +127,9 @@ def _known(batch: Batch, names: ServiceNames | None) -> Batch:
         if not isinstance(record, LogRecord) or names.match(record.service) is not None
     )
     rejected = batch.rejected + len(strangers)
-    return Batch(kept, rejected, batch.why or why, strangers=tuple(strangers))
+    return Batch(
+        kept, rejected, batch.why or why, strangers=tuple(strangers), warning=batch.warning
+    )
 
 
 __all__ = ["ALERTS", "PATHS", "SentRequest", "TurnedAway", "read", "unpacked"]
