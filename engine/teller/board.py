@@ -162,7 +162,7 @@ class Board(msgspec.Struct, omit_defaults=True):
             if case.open.keys() <= {trouble.key} and trouble.since_ms:
                 case.since_ms = trouble.since_ms
         if trouble.key not in case.open:
-            case.failures.end_all_but(trouble.failures)
+            case.failures.begin(trouble, case.causes, now_ms)
         if case.failures.observe(trouble, case.causes, now_ms):
             self._revise(case)
         if trouble.key not in case.open:

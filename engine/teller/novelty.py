@@ -92,12 +92,18 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
     newest: dict[str, str] = {}
     """By open incident, the latest failure that had a notification of its own."""
 
+    def begin(self, trouble: Trouble, causes: CauseHistory, now_ms: int) -> None:
+        """Record a new incident. Its first notification covers the failures that it has by then."""
+        self._end_all_but(trouble.failures)
+        if trouble.key in causes.by_incident and not causes.is_repeat:
+            self.reported |= {it.text: _Reported(now_ms) for it in trouble.failures}
+
     def observe(self, trouble: Trouble, causes: CauseHistory, now_ms: int) -> bool:
         """Record the failures of ``trouble`` and return whether one needs a notification."""
         recent = [it for it in self.reported.items() if now_ms - it[1].seen_ms < FORGET_FAILURE_MS]
         self.reported = dict(recent[-MAX_CAUSES:])
         if trouble.well_since_ms:
-            self.end_all_but(trouble.failures)
+            self._end_all_but(trouble.failures)
         new = [it for it in trouble.failures if self._is_new(it, trouble, causes, now_ms)]
         if new:
             self.newest[trouble.key] = new[-1].text
@@ -107,7 +113,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         """Drop the incidents that are not in ``keys``."""
         self.newest = {key: it for key, it in self.newest.items() if key in keys}
 
-    def end_all_but(self, failures: Iterable[Failure]) -> None:
+    def _end_all_but(self, failures: Iterable[Failure]) -> None:
         """Mark the other failures as ended, so that each is new when it returns."""
         for text in self.reported.keys() - {it.text for it in failures}:
             self.reported[text].has_ended = True
