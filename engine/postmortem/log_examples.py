@@ -13,12 +13,15 @@ def with_log_examples(postmortem: Postmortem, ledger: Path) -> Postmortem:
     """Return ``postmortem`` with the examples stored beside ``ledger`` in place of templates."""
     cause = postmortem.cause
     examples = read_examples(ledger.with_name(FILE_NAME), postmortem.incident)
-    if cause.suspect is None or not examples:
+    if not examples:
         return postmortem
+    uncited = tuple(it for it in examples if not it.is_cited)
+    if cause.suspect is None:
+        return replace(postmortem, log_examples=uncited)
     cited = (it for reason in cause.suspect.reasons for it in examples if _cites(reason.text, it))
     return replace(
         postmortem,
-        log_examples=tuple(dict.fromkeys(cited)),
+        log_examples=tuple(dict.fromkeys((*cited, *uncited))),
         cause=replace(
             cause,
             suspect=_with_lines(cause.suspect, examples),

@@ -20,7 +20,7 @@ from engine.telemetry.log_example_store import (
     read_examples,
 )
 from engine.telemetry.log_examples import LogExample, RecentExamples, shortened_trace
-from engine.teller.situation import TRACE, Alarm, Fact, Situation, Trouble
+from engine.teller.situation import LOG_LINE, OLD_LOG_LINE, TRACE, Alarm, Fact, Situation, Trouble
 from engine.vocabulary import SignalKind
 
 MAX_AGE_MS = 600_000
@@ -28,10 +28,17 @@ MAX_AGE_MS = 600_000
 RETRY_MS = 30_000
 """Pause after the examples could not be written, as on a full disk."""
 NOTIFIED_TRACE_LINES = 7
+CURRENT_MS = 30_000
+"""A line that has not been logged for this long gives way to an error that is still being logged."""
+LEAD_MS = 120_000
+"""An error that began longer before the incident opened is routine, unless the log is evidence."""
 
 
 class IncidentLogs:
-    """Selects and stores one example for each template that an incident's diagnosis cites."""
+    """Selects and stores one example for each template that an incident's diagnosis cites.
+
+    If no cited line is being logged, it adds the current error of the suspect or of a log that is evidence.
+    """
 
     def __init__(self, ledger: Path, council: Council, clock: Clock) -> None:
         """Keep the examples beside the file ``ledger``."""
@@ -44,6 +51,8 @@ class IncidentLogs:
         """By incident, then by service and template."""
         self._unsaved: dict[tuple[str, str, str], LogExample] = {}
         self._retry_ms = 0
+        self._opened_ms: dict[str, int] = {}
+        """When this engine first saw each incident."""
 
     def add(self, service: str, level: str, template: str, text: str, stack: str) -> None:
         """Record a line that the engine has just read."""
@@ -80,8 +89,10 @@ class IncidentLogs:
         keys = {it.key for it in known}
         self._selected = {key: it for key, it in self._selected.items() if key in keys}
         self._unsaved = {key: it for key, it in self._unsaved.items() if key[0] in keys}
+        self._opened_ms = {key: it for key, it in self._opened_ms.items() if key in keys}
         now_ms = self._clock.unix_ms()
         for incident in self._council.open_incidents:
+            self._opened_ms.setdefault(incident.key, now_ms)
             if incident.key not in self._selected:
                 stored = read_examples(self._path, incident.key)
                 self._selected[incident.key] = {(it.service, it.template): it for it in stored}
@@ -93,6 +104,7 @@ class IncidentLogs:
                     example = self._recent.example(*cited)
                     if example is not None:
                         selected[cited] = self._unsaved[incident.key, *cited] = example
+            self._select_uncited(incident, now_ms)
         for key, example in tuple(self._unsaved.items()):
             if 0 < self._retry_ms - now_ms <= RETRY_MS:
                 break
@@ -101,9 +113,49 @@ class IncidentLogs:
             else:
                 self._retry_ms = now_ms + RETRY_MS
 
+    def _select_uncited(self, incident: Incident, now_ms: int) -> None:
+        """Select the current error of a relevant service, unless the quoted line is still logged."""
+        selected, quoted = self._selected[incident.key], self._quoted(incident.key)
+        if (quoted is not None and self._is_current(quoted)) or len(selected) >= MAX_PER_INCIDENT:
+            return
+        new_since_ms = self._opened_ms[incident.key] - LEAD_MS
+        for service, is_evidence in _relevant_logs(incident).items():
+            template = self._recent.newest_error(
+                service, now_ms - CURRENT_MS, new_since_ms, only_new=not is_evidence
+            )
+            example = self._recent.example(service, template)
+            if example is not None:
+                if (service, template) not in selected:
+                    example = replace(example, is_cited=False)
+                    selected[service, template] = example
+                    self._unsaved[incident.key, service, template] = example
+                return
+
+    def _is_current(self, example: LogExample) -> bool:
+        logged_ms = self._recent.last_logged_ms(example.service, example.template)
+        return self._clock.unix_ms() - logged_ms <= CURRENT_MS
+
+    def _incident(self, key: str) -> Incident | None:
+        return next((it for it in self._council.incidents.values() if it.key == key), None)
+
+    def _quoted(self, key: str, template: str = "") -> LogExample | None:
+        """Return the example to show: the cited one, unless only another error is still logged."""
+        incident, cited = self._incident(key), self._example(key, template)
+        selected = self._selected.get(key, {}).values()
+        found = [cited] if cited is not None else []
+        for service in _relevant_logs(incident) if incident is not None else ():
+            found += [it for it in reversed(selected) if it.service == service]
+        return next(filter(self._is_current, found), found[0] if found else None)
+
+    def _source(self, key: str, example: LogExample) -> str:
+        """Return the words that name the log of ``example``; empty if it is the suspect's."""
+        incident = self._incident(key)
+        is_suspect = incident is not None and example.service == _suspect(incident)
+        return "" if is_suspect else f" (log of {example.service})"
+
     def _example(self, key: str, template: str = "") -> LogExample | None:
         """Return the example of ``template``, or of the first cited line, in incident ``key``."""
-        incident = next((it for it in self._council.incidents.values() if it.key == key), None)
+        incident = self._incident(key)
         selected = self._selected.get(key, {})
         if incident is None or not selected:
             return None
@@ -112,12 +164,20 @@ class IncidentLogs:
         return next(found, None)
 
     def _in_trouble(self, trouble: Trouble) -> Trouble:
-        example = self._example(trouble.key, trouble.template) if trouble.template else None
+        example = self._quoted(trouble.key, trouble.template)
         if example is None:
             return trouble
-        facts = [
-            Fact(it.label, f"“{example.line}”") if it.is_log_text else it for it in trouble.facts
-        ]
+        is_current = self._is_current(example) and not trouble.well_since_ms
+        label = LOG_LINE if is_current else OLD_LOG_LINE
+        facts = list(trouble.facts)
+        at = next(
+            (n for n, it in enumerate(facts) if it.is_log_text or it.label == "The swarm"),
+            len(facts),
+        )
+        if at < len(facts) and facts[at].is_log_text:
+            replaced = facts.pop(at)
+            label = replaced.label if example.template == trouble.template else label
+        facts.insert(at, Fact(label, f"“{example.line}”{self._source(trouble.key, example)}"))
         if example.trace:
             # Last, because a channel cuts a long message off at its end.
             trace = shortened_trace(example.trace, NOTIFIED_TRACE_LINES)
@@ -129,10 +189,29 @@ class IncidentLogs:
         return alarm if example is None else replace(alarm, line=example.line)
 
     def _in_row(self, row: IncidentRow) -> IncidentRow:
-        example = self._example(row.key)
+        example = self._quoted(row.key)
         if example is None:
             return row
-        return replace(row, log_line=example.line, log_trace=example.trace, log_ms=example.at_ms)
+        line = example.line + self._source(row.key, example)
+        return replace(row, log_line=line, log_trace=example.trace, log_ms=example.at_ms)
+
+
+def _suspect(incident: Incident) -> str:
+    """Return the service that the diagnosis suspects most; empty without one."""
+    diagnosis = incident.told_diagnosis
+    return diagnosis.hypotheses[0].service if diagnosis is not None and diagnosis.hypotheses else ""
+
+
+def _relevant_logs(incident: Incident) -> dict[str, bool]:
+    """Return the services whose errors may be quoted, the suspect first, and whether each log is evidence."""
+    diagnosis = incident.told_diagnosis
+    hypotheses = diagnosis.hypotheses[:1] if diagnosis is not None else ()
+    signals = [it.signal for hypothesis in hypotheses for it in hypothesis.evidence]
+    for anomalies in (incident.anomalies, *incident.witnesses.values()):
+        signals += [it.signal for it in anomalies]
+    found: dict[str, bool] = {it.service: False for it in hypotheses}
+    found.update((it.service, True) for it in signals if it.kind is SignalKind.LOGS)
+    return found
 
 
 def _cited(incident: Incident, suspects: int | None = None) -> Iterator[tuple[str, str]]:

@@ -32,6 +32,8 @@ MAX_GAP = 8
 """Unrelated lines, such as those of other threads, after which a trace is complete."""
 SETTLE_MS = 2_000
 """For this long after a line, the rest of its trace may still be unread."""
+BURST_GAP_MS = 300_000
+"""After a pause this long, a template counts as new again."""
 OMITTED = "…"
 _FAILURE_LEVELS = frozenset({"warning", "error", "critical"})
 _PYTHON_HEAD = "Traceback (most recent call last):"
@@ -58,6 +60,8 @@ class LogExample(msgspec.Struct, frozen=True, kw_only=True):
     """When the engine read the line, in Unix milliseconds."""
     line: str
     trace: tuple[str, ...] = ()
+    is_cited: bool = True
+    """Whether a diagnosis cites the template. If not, the engine selected the line itself."""
 
 
 def _without_tags(line: str) -> str:
@@ -66,6 +70,11 @@ def _without_tags(line: str) -> str:
 
 def _is_frame(line: str) -> bool:
     return is_frame(line) or _OTHER_FRAME.match(line) is not None
+
+
+def _is_part_of_trace(text: str) -> bool:
+    line = _without_tags(text.strip())
+    return line.endswith(_PYTHON_HEAD) or _is_frame(line) or _CHAINED.match(line) is not None
 
 
 class _Event:
@@ -123,6 +132,9 @@ class _Occurrence(NamedTuple):
     event: _Event
     trace: list[str] | None
     """The traceback that ends with this line. None if the trace follows the line."""
+    is_error: bool
+    first_ms: int
+    """Since when the template has been logged without a pause of ``BURST_GAP_MS``."""
 
 
 class RecentExamples:
@@ -158,7 +170,10 @@ class RecentExamples:
             # A chained traceback that follows belongs to another exception.
             trace = event.lines if event is traceback and not event.is_in_python else None
             before = newest.pop(template, ())
-            newest[template] = (_Occurrence(at_ms, text, event, trace), *before[:1])
+            is_ongoing = bool(before) and at_ms - before[0].at_ms < BURST_GAP_MS
+            first_ms = before[0].first_ms if is_ongoing else at_ms
+            occurrence = _Occurrence(at_ms, text, event, trace, level != "warning", first_ms)
+            newest[template] = (occurrence, *before[:1])
             if len(newest) > MAX_TEMPLATES:
                 del newest[next(iter(newest))]
 
@@ -186,6 +201,23 @@ class RecentExamples:
         found = self._newest.get(service, {}).get(template)
         return found[0].at_ms if found is not None else 0
 
+    def newest_error(
+        self, service: str, since_ms: int, new_since_ms: int, *, only_new: bool
+    ) -> str:
+        """Return the template of the most relevant error since ``since_ms``; empty if there is none.
+
+        Errors that began after ``new_since_ms`` come first, then exceptions, then the newest line.
+        """
+        ranked = [
+            (it.first_ms >= new_since_ms, names_thrown(template), position, template)
+            for position, (template, (it, *_)) in enumerate(self._newest.get(service, {}).items())
+            if it.is_error
+            and it.at_ms >= since_ms
+            and (it.first_ms >= new_since_ms or not only_new)
+            and not _is_part_of_trace(it.text)
+        ]
+        return max(ranked)[-1] if ranked else ""
+
     def example(self, service: str, template: str) -> LogExample | None:
         """Return the newest line of ``template``, redacted; None if there is none."""
         found = self._newest.get(service, {}).get(template)
@@ -194,7 +226,7 @@ class RecentExamples:
         newest, earlier = found[0], found[-1]
         may_be_partial = newest.trace is None and newest.event is self._events.get(service)
         is_repeated = newest.at_ms - earlier.at_ms <= SETTLE_MS
-        at_ms, text, event, ending = earlier if may_be_partial and is_repeated else newest
+        at_ms, text, event, ending, *_ = earlier if may_be_partial and is_repeated else newest
         lines = list(ending or event.lines)
         if lines and event.first != text:
             lines.insert(0, event.first)

@@ -7,6 +7,7 @@ from datetime import UTC
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from controlroom.console.draw.incident import plan_lines
 from controlroom.console.plain_text import lines
@@ -25,7 +26,7 @@ from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_
 from engine.telemetry.log_examples import LogExample
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.teller.situation import LOG_LINE, OLD_LOG_LINE, TRACE, Situation
-from engine.vocabulary import FaultKind, Step
+from engine.vocabulary import Evidence, FaultKind, Hypothesis, ServiceName, Signal, SignalKind, Step
 from tests.court import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, Court
 from tests.unit.account.test_account import diagnosed
 from tests.unit.postmortem.clerk import write_down
@@ -220,3 +221,85 @@ def test_an_exception_has_its_own_traceback_and_not_the_chained_one(tmp_path: Pa
 def test_a_complete_trace_is_preferred_to_one_that_is_still_being_read(tmp_path: Path) -> None:
     with scene(tmp_path, JAVA + JAVA.partition("Caused by")[0], "IllegalState") as it:
         assert "Link.java:8" in it.facts()[TRACE]
+
+
+NODE = """\
+2026-12-26T12:07:50.007Z ERROR GET / failed TypeError: Cannot read properties of undefined (reading 'percent')
+    at price (/srv/shop/app.js:10:37)
+    at Server.<anonymous> (/srv/shop/app.js:14:20)
+  config: { dbPass: 'hunter2' }
+"""
+REFUSED = "2026-12-26T12:08:50.007Z ERROR redis failed: connect ECONNREFUSED 127.0.0.1:6379"
+
+
+def diagnose_without_template(it: Scene, service: ServiceName, *evidence: Evidence) -> None:
+    it.court.open()
+    operation = diagnosed(FaultKind.ERRORS, 950, "")
+    hypothesis = Hypothesis(service, FaultKind.ERRORS, 950, evidence)
+    it.court.say(DIAGNOSIS, replace(operation, hypotheses=(hypothesis,)))
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "frame"),
+    [
+        (NODE, "(reading 'percent')", "app.js:10:37"),
+        (PYTHON, "KeyError: '<b>price</b>'", "views.py"),
+        (RAILS, "undefined method `total'", "order.rb:12"),
+        (JAVA, 'pool "main" is closed', "Pool.java:41"),
+    ],
+)
+def test_the_error_of_the_suspect_is_quoted_although_the_diagnosis_cites_no_template(
+    tmp_path: Path, text: str, line: str, frame: str
+) -> None:
+    it = Scene(tmp_path)
+    with closing(it.logs):
+        it.log(text)
+        diagnose_without_template(it, PAYMENTS)
+        facts = it.facts()
+        state = it.logs.in_state(Projection(it.court.council, it.window).state(it.clock.now_ms))
+    with closing(Past(write_down(it.court, tmp_path), tmp_path / "cache")) as past:
+        story = past.story(CHECKOUT)
+
+    assert line in facts[LOG_LINE]
+    assert frame in facts[TRACE]
+    assert frame in str(plan_lines(state, 160))
+    assert frame in story
+    assert "hunter2" not in f"{facts}{story}"
+
+
+@pytest.mark.parametrize("is_evidence", [True, False])
+def test_the_log_of_another_service_is_quoted_and_named_if_it_is_evidence(
+    tmp_path: Path, is_evidence: bool
+) -> None:
+    it = Scene(tmp_path)
+    with closing(it.logs):
+        it.log(REFUSED)
+        evidence = [Evidence(Signal(PAYMENTS, SignalKind.LOGS), 4_000)] if is_evidence else []
+        diagnose_without_template(it, ServiceName("orders"), *evidence)
+        quote = it.facts().get(LOG_LINE, "")
+
+    assert ("ECONNREFUSED" in quote and quote.endswith("(log of payments)")) == is_evidence
+
+
+def test_a_routine_error_of_the_suspect_is_not_quoted(tmp_path: Path) -> None:
+    it = Scene(tmp_path)
+    with closing(it.logs):
+        for _ in range(5):
+            it.clock.now_ms += 60_000
+            it.log("ERROR cannot parse the feed")
+        diagnose_without_template(it, PAYMENTS)
+
+        assert LOG_LINE not in it.facts()
+
+
+def test_a_current_error_replaces_a_cited_line_that_is_no_longer_logged(tmp_path: Path) -> None:
+    with scene(tmp_path, REFUSED, "ECONNREFUSED") as it:
+        it.log(NODE)
+        assert "ECONNREFUSED" in it.facts()[LOG_LINE]
+
+        it.clock.now_ms += 40_000
+        it.log(NODE)
+        facts = it.facts()
+
+    assert "TypeError" in facts[LOG_LINE]
+    assert OLD_LOG_LINE not in facts
