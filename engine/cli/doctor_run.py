@@ -18,6 +18,7 @@ from engine.process.supervisor import read_states
 from engine.service.teller_client import orders_of
 from engine.stream.runs import Place, live_runs
 from engine.stream.state import Health, ScreenState, ServiceRow, SourceRow
+from engine.telemetry.samples import USERS
 from engine.telemetry.source_register import STRANGE
 from engine.vocabulary import AgentId, AuthorId
 
@@ -52,6 +53,7 @@ def examine_run(root: Path) -> Iterator[Finding]:
     for row in state.questions.values():
         yield Finding("name", Status.WARN, row.text, row.order)
     yield from (_service(row) for row in state.services.values())
+    yield from outage_findings(state, now_ms)
     paths = RunPaths(root)
     yield from ledger_faults(state.notices)
     yield from _swarm(state)
@@ -60,6 +62,22 @@ def examine_run(root: Path) -> Iterator[Finding]:
     yield from node_findings(state)
     yield _told(paths)
     yield from _paging(state, paths)
+
+
+def outage_findings(state: ScreenState, now_ms: int) -> Iterator[Finding]:
+    """Warn of a probe that fails and of each open incident. Neither changes the exit code."""
+    for link in state.links.values():
+        if link.caller == USERS and link.health in (Health.BROKEN, Health.WARN):
+            since = f", first seen {_ago(now_ms - link.since_ms)}" if link.since_ms else ""
+            detail = f"requests to {link.callee} are {link.note}{since}"
+            yield Finding("probe", Status.WARN, detail, "main.py console")
+    shown = [state.incident] if state.incident is not None else []
+    for incident in {it.key: it for it in (*shown, *state.beside.values())}.values():
+        if not incident.closed_ms:
+            detail = (
+                f"{incident.title}: {incident.status}, opened {_ago(now_ms - incident.opened_ms)}"
+            )
+            yield Finding("incident", Status.WARN, detail, "main.py incident list")
 
 
 def _paging(state: ScreenState, paths: RunPaths) -> Iterator[Finding]:
