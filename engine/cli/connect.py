@@ -5,7 +5,7 @@ import asyncio
 import getpass
 import socket
 import sys
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -260,10 +260,11 @@ def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]
         return found.promise, has_calls
     host = promise.host or ""
     who = promise.service or who_answers(promise.url, host, found.services)
-    return Promised(promise.url, who, host, warning=_probe_warning(promise, found)), has_calls
+    warning = _probe_warning(promise, found, {it.name for it in manifest.service})
+    return Promised(promise.url, who, host, warning=warning), has_calls
 
 
-def _probe_warning(written: "Promise", found: "Surroundings") -> str:
+def _probe_warning(written: "Promise", found: "Surroundings", known: Container[str] = ()) -> str:
     """Return what is wrong with the probe in the settings, where a better one was found on this machine."""
     from engine.cli.doctor_probe import examine_probe
     from engine.cli.finding import Status
@@ -273,14 +274,21 @@ def _probe_warning(written: "Promise", found: "Surroundings") -> str:
     better = found.promise
     if better is None or not written.url:
         return ""
-    if (written.url, written.host or "") == (better.url, better.host):
+    is_same_page = (written.url, written.host or "") == (better.url, better.host)
+    if is_same_page and (written.ca_file, written.verify_tls) == (
+        better.ca_file,
+        better.verify_tls,
+    ):
         return better.warning
-    if better.warning or not asyncio.run(is_local(written.url)):
+    if not asyncio.run(is_local(written.url)):
         return ""
     finding = asyncio.run(examine_probe(written))
     if finding.status is Status.OK:
-        return ""
-    return f"{finding.detail}\nThese settings reach the site:\n{promise_text(better, ()).rstrip()}"
+        return better.warning if is_same_page else ""
+    settings = promise_text(better, known).rstrip()
+    if better.warning:
+        return f"{finding.detail}\nThe best settings found are:\n{settings}\nWith these, {better.warning}"
+    return f"{finding.detail}\nThese settings reach the site:\n{settings}"
 
 
 def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:

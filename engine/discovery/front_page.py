@@ -1,7 +1,9 @@
 """The page of a local service that the probe should request, and whether it reaches the application (a shell)."""
 
-from collections.abc import AsyncIterator, Iterable
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Sequence
 from http import HTTPStatus
+from itertools import compress
 from urllib.parse import urljoin, urlsplit
 
 import aiohttp
@@ -9,8 +11,10 @@ import aiohttp
 from engine.discovery.in_front import Front
 from engine.discovery.site_requests import (
     Visit,
+    candidate_names,
     certificate_names,
     fetch,
+    has_certificate_for,
     is_local,
     trust_for,
     visit,
@@ -18,11 +22,14 @@ from engine.discovery.site_requests import (
 from engine.orchestrators.found import Found
 from engine.orchestrators.health_pages import Answer, is_passed_on, is_proxy, is_same_page
 from engine.telemetry.adapters.health_tls import SYSTEM
-from engine.telemetry.redirects import Target, shown_url
+from engine.telemetry.redirects import Target, port_of, shown_url
 
 MAX_PORTS = 8
 HTTPS_PORT = 443
-_SET_URL = "Set url in [promise] to a page that the application serves."
+SET_URL = (
+    "In [promise], set url to a page that visitors get from the application. Add host if url has an IP address, "
+    "and ca_file for a private certificate authority. Check the result with main.py doctor --config FILE."
+)
 
 
 async def front_page(session: aiohttp.ClientSession, service: Found) -> Front | None:
@@ -36,40 +43,94 @@ async def front_page(session: aiohttp.ClientSession, service: Found) -> Front | 
     return await _as_front(session, best, service) if best is not None else None
 
 
-def _rank(found: Visit, service: Found) -> tuple[bool, bool]:
-    return not found.is_good, found.answer.is_file and is_proxy(service.program)
+async def page_through(
+    session: aiohttp.ClientSession, proxy: Found, backends: Sequence[Found]
+) -> Front | None:
+    """Return a page of ``proxy`` that one of its ``backends`` serves, under any name and on any port."""
+    async for found in _visits(session, proxy):
+        if found.is_good:
+            theirs = await _backend_pages(session, backends, found.target.name)
+            if any(_is_passed_on(found.answer, it, proxy) for it in theirs):
+                return await _as_front(session, found, proxy)
+    return None
+
+
+def _rank(found: Visit, service: Found) -> tuple[bool, bool, bool]:
+    # Caddy answers an unknown host name with an empty page.
+    is_own = (found.answer.is_file or not found.answer.body) and is_proxy(service.program)
+    is_server_error = found.answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+    return not found.is_good, not (found.is_good or is_server_error), is_own
 
 
 async def _visits(session: aiohttp.ClientSession, service: Found) -> AsyncIterator[Visit]:
     """Yield the visits that end on a page or on a redirect, those with a host name first."""
+    candidates = await asyncio.to_thread(candidate_names, service.certificates)
     for port in sorted(service.ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
-        url, names = f"http://{service.address_of(port)}/", service.sites
-        plain = await visit(session, Target(url), names)
-        # A TLS port closes a plain connection, or answers it with status 400.
-        if plain is None or plain.answer.status == HTTPStatus.BAD_REQUEST or plain.is_tls:
-            secure = plain.target.url if plain is not None and plain.is_tls else url
-            certified = await _certified_names(secure, service.sites)
-            if certified is not None:
-                names = names or certified
-                if secure == url:
-                    url = url.replace("http:", "https:", 1)
-                    plain = await visit(session, Target(url), names)
-            elif plain is None:
-                continue
-        for name in names:
-            named = await visit(session, Target(url, name), names)
-            if named is not None and _is_front(named) and _needs_name(named, plain):
-                yield named
-        if plain is not None and _is_front(plain):
-            yield plain
+        async for found in _visits_at(session, service, port, candidates):
+            if _is_front(found):
+                yield found
+
+
+async def _visits_at(
+    session: aiohttp.ClientSession, service: Found, port: int, candidates: tuple[str, ...]
+) -> AsyncIterator[Visit]:
+    url, names = f"http://{service.address_of(port)}/", service.sites
+    plain = await visit(session, Target(url), names)
+    covered: tuple[str, ...] = ()
+    # A TLS port closes a plain connection, or answers it with status 400.
+    if plain is None or plain.answer.status == HTTPStatus.BAD_REQUEST or plain.is_tls:
+        secure = plain.target.url if plain is not None and plain.is_tls else url
+        certified = await _certified_names(secure, (*names, *candidates))
+        if certified is not None:
+            covered = await _covered_names(secure, candidates)
+            names = names or certified
+            if secure == url:
+                url = url.replace("http:", "https:", 1)
+                plain = await visit(session, Target(url), names)
+        elif plain is None and not is_proxy(service.program):
+            return
+    names = tuple(dict.fromkeys((*names, *covered)))
+    async for named in _named_visits(session, url, names, is_silent=plain is None):
+        if _needs_name(named, plain):
+            yield named
+    if plain is not None:
+        yield plain
+    others = tuple(it for it in candidates if it not in names)
+    async for named in _named_visits(session, url, others, is_silent=plain is None):
+        # A redirect that repeats the Host header does not show that the server has such a site.
+        if not named.answer.leads_to and (
+            plain is None or not is_same_page(named.answer, plain.answer)
+        ):
+            yield named
+
+
+async def _named_visits(
+    session: aiohttp.ClientSession, url: str, names: tuple[str, ...], *, is_silent: bool
+) -> AsyncIterator[Visit]:
+    """Visit ``url`` under each name: in turn, or all at once where each request may time out."""
+    for batch in [names] if is_silent else [(it,) for it in names]:
+        for found in await asyncio.gather(
+            *(visit(session, Target(url, it), names) for it in batch)
+        ):
+            if found is not None:
+                yield found
 
 
 async def _certified_names(url: str, sites: tuple[str, ...]) -> tuple[str, ...] | None:
     parts = urlsplit(url)
-    address, port = parts.hostname or "", parts.port or HTTPS_PORT
+    address, port = parts.hostname or "", port_of(parts)
     names = await certificate_names(address, port)
-    # Some servers refuse a handshake without a name.
-    return await certificate_names(address, port, sites[0]) if names is None and sites else names
+    if names is not None:
+        return names
+    # Some servers refuse a handshake without a name that they know.
+    found = await asyncio.gather(*(certificate_names(address, port, it) for it in sites))
+    return next((it for it in found if it is not None), None)
+
+
+async def _covered_names(url: str, names: tuple[str, ...]) -> tuple[str, ...]:
+    parts = urlsplit(url)
+    checks = (has_certificate_for(parts.hostname or "", port_of(parts), it) for it in names)
+    return tuple(compress(names, await asyncio.gather(*checks)))
 
 
 def _is_front(found: Visit) -> bool:
@@ -109,7 +170,7 @@ def _warning(found: Visit, wrong_dates: str) -> str:
     if found.answer.leads_to:
         return (
             f"the probe would not reach the application: it ends on a redirect to {shown_url(found.answer.leads_to)}, "
-            f"which is another site or has no page on this machine. {_SET_URL}"
+            f"which is another site or has no page on this machine. {SET_URL}"
         )
     if wrong_dates or not found.is_good:
         reason = wrong_dates or f"HTTP status {found.answer.status}"
@@ -125,10 +186,7 @@ async def proxy_warning(
     """Return a warning if ``proxy`` appears to answer ``page`` without its ``backends``, else an empty string."""
     if page.answer is None or page.answer.leads_to or not is_proxy(proxy.program):
         return ""
-    target = Target(page.url, page.host)
-    addresses = [it.address_of(port) for it in backends for port in it.ports][:MAX_PORTS]
-    pages = [await visit(session, Target(f"http://{it}/", target.name)) for it in addresses]
-    theirs = [it.answer for it in pages if it is not None]
+    theirs = await _backend_pages(session, backends, Target(page.url, page.host).name)
     if any(_is_passed_on(page.answer, it, proxy) for it in theirs):
         return ""
     # A backend that redirects or rejects a direct request may answer the proxy differently.
@@ -144,7 +202,25 @@ async def proxy_warning(
     )
     return (
         f"the probe may not reach the application: the page of {proxy.name} {what}, "
-        f"so it would stay healthy during an outage. {_SET_URL}"
+        f"so it would stay healthy during an outage. {SET_URL}"
+    )
+
+
+async def _backend_pages(
+    session: aiohttp.ClientSession, backends: Iterable[Found], name: str
+) -> list[Answer]:
+    addresses = [it.address_of(port) for it in backends for port in it.ports][:MAX_PORTS]
+    pages = [await visit(session, Target(f"http://{it}/", name)) for it in addresses]
+    return [it.answer for it in pages if it is not None]
+
+
+async def is_stable(session: aiohttp.ClientSession, page: Front, proxy: Found) -> bool:
+    """Check whether two requests for ``page`` return the same. Otherwise a comparison with it proves nothing."""
+    again = await visit(session, Target(page.url, page.host))
+    return (
+        again is not None
+        and page.answer is not None
+        and _is_passed_on(page.answer, again.answer, proxy)
     )
 
 

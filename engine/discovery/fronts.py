@@ -4,7 +4,7 @@ Only where a service listens by itself, or a cluster says that people reach it, 
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import Enum
 from http import HTTPStatus
 from itertools import product
@@ -13,8 +13,8 @@ from urllib.parse import urljoin, urlsplit
 import aiohttp
 import msgspec
 
-from engine.discovery.front_page import front_page, proxy_warning
-from engine.discovery.in_front import Front
+from engine.discovery.front_page import SET_URL, front_page, is_stable, page_through, proxy_warning
+from engine.discovery.in_front import Front, people_use, probe_of
 from engine.discovery.monitoring_tools import OF_WATCHERS, MonitoringTool, watcher_in
 from engine.discovery.site_requests import fetch, is_catch_all
 from engine.orchestrators.found import Address, Found, FoundCall, Promised, Way, kind_of
@@ -23,11 +23,13 @@ from engine.orchestrators.health_pages import (
     Answer,
     is_page,
     is_passed_on,
+    is_proxy,
 )
 from engine.telemetry.redirects import Target
 
 __all__ = [
     "Front",
+    "choose_probe",
     "pages_elsewhere",
     "pages_of",
     "watchers_at",
@@ -138,6 +140,76 @@ async def with_proxy_warning(
         proxy = by_name[promise.service]
         warning = promise.warning or await proxy_warning(session, page, proxy, backends)
     return msgspec.structs.replace(promise, warning=warning)
+
+
+async def choose_probe(
+    services: Sequence[Found],
+    calls: Sequence[FoundCall],
+    pages: Mapping[str, Front],
+    watchers: Container[str],
+) -> Promised | None:
+    """Return the probe for the fleet: through its proxy if possible, and else at the application's own port."""
+    probe = people_use(services, calls, pages, watchers)
+    if probe is not None:
+        probe = await with_proxy_warning(probe, pages[probe.service], services, calls)
+        if not probe.warning:
+            return probe
+    others = [it for it in services if it.name not in pages or pages[it.name].url not in watchers]
+    async with _session(PAGE_WITHIN_S) as session:
+        for proxy in services:
+            is_entrance = probe is None or probe.service == proxy.name
+            if is_entrance and proxy.ports and is_proxy(proxy.program):
+                backends = _backends(proxy, others, calls, pages.get(proxy.name))
+                if better := await _better_probe(session, proxy, pages.get(proxy.name), backends):
+                    return better
+    return probe
+
+
+def _has_page(page: Front | None) -> bool:
+    answer = page.answer if page is not None else None
+    return answer is not None and answer.status < GOOD_BELOW and not answer.leads_to
+
+
+def _backends(
+    proxy: Found, services: Iterable[Found], calls: Iterable[FoundCall], page: Front | None
+) -> list[Found]:
+    """Return the web services that ``proxy`` calls. If it has no page and no known calls, return all of them."""
+    web = [it for it in services if it is not proxy and not it.state and not kind_of(it.program)[1]]
+    callees = {it.callee for it in calls if it.caller == proxy.name}
+    return [it for it in web if it.name in callees or not (callees or _has_page(page))][:MOST_PORTS]
+
+
+async def _better_probe(
+    session: aiohttp.ClientSession, proxy: Found, page: Front | None, backends: Sequence[Found]
+) -> Promised | None:
+    """Return a probe that reaches one of ``backends``, or None if ``page`` is the best there is."""
+    if not backends:
+        return None
+    if (
+        page is not None
+        and _has_page(page)
+        and not await proxy_warning(session, page, proxy, backends)
+    ):
+        return None
+    if through := await page_through(session, proxy, backends):
+        return probe_of(proxy.name, through)
+    direct: list[Promised] = []
+    for backend in backends:
+        named = msgspec.structs.replace(backend, sites=backend.sites or proxy.sites)
+        own = await front_page(session, named)
+        if own is None or not _has_page(own) or own.warning:
+            continue
+        if not _has_page(page) or await is_stable(session, own, proxy):
+            direct.append(probe_of(backend.name, own))
+    if not direct:
+        return None
+    best = min(direct, key=lambda it: not it.is_page)
+    warning = (
+        f"no request through {proxy.name} reached the application, so the probe requests {best.service} directly. "
+        f"It will not detect a failure of {proxy.name} or of its certificate. "
+        f'{SET_URL} If that page is served through {proxy.name}, also set service = "{proxy.name}".'
+    )
+    return msgspec.structs.replace(best, warning=warning)
 
 
 async def with_own_health(

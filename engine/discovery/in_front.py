@@ -66,7 +66,11 @@ def people_use(
     if not first:
         return None
     name = min(first, key=lambda it: _rank(pages[it]))
-    page = pages[name]
+    return probe_of(name, pages[name])
+
+
+def probe_of(name: str, page: Front) -> Promised:
+    """Return the probe that requests ``page`` of the service ``name``."""
     return Promised(
         *(page.url, name, page.host, page.is_for_people, page.is_reached, page.within),
         ca_file=page.ca_file,

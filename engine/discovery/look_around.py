@@ -10,7 +10,6 @@ import msgspec
 from engine.discovery.abilities import with_objection
 from engine.discovery.calls import calls
 from engine.discovery.from_prometheus import Metrics
-from engine.discovery.in_front import people_use
 from engine.discovery.listeners import with_listeners
 from engine.discovery.own_names import with_own_names
 from engine.discovery.processes import Connections, metrics_addresses, with_processes
@@ -60,11 +59,9 @@ async def look_around(where: Where, tell: Callable[[Looked], None]) -> Surroundi
         told, metrics = await _counted(where.prometheus, services, watchers)
         for looked in told:
             tell(looked)
-    promise = people_use(services, known, pages, watchers.keys())
-    if promise is not None:
-        from engine.discovery.fronts import with_proxy_warning
+    from engine.discovery.fronts import choose_probe
 
-        promise = await with_proxy_warning(promise, pages[promise.service], services, known)
+    promise = await choose_probe(services, known, pages, watchers.keys())
     services = await _with_open_ports(services)
     return Surroundings(services, known, metrics, promise)
 

@@ -12,11 +12,13 @@ from pathlib import Path
 import msgspec
 
 from engine.discovery.abilities import binding_of
+from engine.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
 from engine.discovery.settings_files import certificates_in, lines_of, sites_in
 from engine.discovery.sockets import Socket, outgoing, read
 from engine.discovery.written_logs import Written, chosen, is_json
 from engine.orchestrators.bound import Bound
 from engine.orchestrators.found import Found, Told
+from engine.orchestrators.health_pages import is_proxy
 from engine.orchestrators.own_names import names_in
 
 __all__ = [
@@ -48,20 +50,38 @@ def with_processes(service: Found, proc: Path = PROC) -> Found:
     found = msgspec.structs.replace(service, ports=service.ports or tuple(sorted(listening)))
     if service.resource.get("type") in CONTAINERS:
         # Its files are not those of this machine, and its environment is known from whoever runs it.
-        return found
+        sites = _proxy_settings(service, family, proc, proc / str(service.pid) / "root").sites
+        return msgspec.structs.replace(found, sites=found.sites or sites)
     texts = [it for pid in family for it in _texts(pid, proc)]
     inherited = Told(_texts(_parent(service.pid, proc), proc), of_process=True).variables
     programs = _programs(listening, family, proc)
     arguments = _text(proc / str(service.pid) / "cmdline").split("\0")
     settings = tuple(lines_of(arguments, programs, Path(_link(proc / str(service.pid) / "cwd"))))
+    proxy = _proxy_settings(service, family, proc, Path("/"))
     return msgspec.structs.replace(
         _with_log(found, family, proc),
         program=" ".join([service.program, *programs]),
-        told=Told(texts, settings, of_process=True).without(inherited),
-        sites=sites_in(settings),
-        certificates=certificates_in(settings),
+        told=Told(texts, (*settings, *proxy.lines), of_process=True).without(inherited),
+        sites=proxy.sites or sites_in(settings),
+        certificates=proxy.certificates or certificates_in(settings),
         aliases=service.aliases or names_in(texts),
     )
+
+
+def _proxy_settings(service: Found, family: Iterable[int], proc: Path, root: Path) -> ProxySettings:
+    """Return the configuration of the first proxy among the processes, which a script may have started."""
+    started = [(it, Path(_link(proc / str(it) / "exe")).name) for it in family]
+    for pid, program in (*started, (service.pid, service.program)):
+        if is_proxy(program):
+            folder = proc / str(pid)
+            variables = (it.partition("=") for it in _text(folder / "environ").split("\0"))
+            environment = {name: value for name, _, value in variables}
+            arguments = _text(folder / "cmdline").split("\0")
+            directory = Path(_link(folder / "cwd") or "/")
+            return read_proxy_settings(
+                ProxyProcess(program, arguments, environment, directory, root)
+            )
+    return ProxySettings()
 
 
 def _with_log(service: Found, family: Iterable[int], proc: Path) -> Found:

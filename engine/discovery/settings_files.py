@@ -37,13 +37,13 @@ def lines_of(arguments: Iterable[str], programs: Iterable[str], folder: Path) ->
         if file in seen:
             continue
         seen.add(file)
-        for line in _read(file):
+        for line in lines_in(file):
             yield line
             for pattern in _INCLUDE.findall(line):
-                rest += _matching(file.parent, pattern)
+                rest += files_matching(file.parent, pattern)
 
 
-def _matching(folder: Path, pattern: str) -> list[Path]:
+def files_matching(folder: Path, pattern: str) -> list[Path]:
     """The files that an ``include`` means."""
     root, rest = (Path("/"), pattern.lstrip("/")) if pattern.startswith("/") else (folder, pattern)
     try:
@@ -52,7 +52,7 @@ def _matching(folder: Path, pattern: str) -> list[Path]:
         return []
 
 
-def _read(file: Path) -> Iterator[str]:
+def lines_in(file: Path) -> Iterator[str]:
     """The lines of ``file`` that are no comments."""
     try:
         with file.open("rb") as opened:

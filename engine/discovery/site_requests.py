@@ -7,7 +7,7 @@ import socket
 import ssl
 from collections.abc import Iterable, Iterator
 from http import HTTPStatus
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urljoin, urlsplit
@@ -15,7 +15,8 @@ from urllib.parse import urljoin, urlsplit
 import aiohttp
 from cryptography import x509
 
-from engine.discovery.settings_files import MOST_SITES, is_host_name
+from engine.discovery.settings_files import MOST_SITES, files_matching, is_host_name, lines_in
+from engine.host_names import is_address
 from engine.orchestrators.health_pages import Answer, is_same_page
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
@@ -27,6 +28,10 @@ HANDSHAKE_TIMEOUT_S = 3.0
 MAX_FILES = 64
 """Of one directory, in the search for a certificate authority."""
 MAX_AUTHORITIES = 8
+MAX_HOSTS = 256
+MAX_CANDIDATES = 16
+"""Each candidate name costs a request on each port."""
+HOSTS_FILE = Path("/etc/hosts")
 _FILE_ETAG = re.compile(r'(?:W/)?"[0-9a-f]+-[0-9a-f]+(?:-\w+)?"')
 """nginx and Apache derive the ETag of a file from its size and modification time."""
 _VARYING = re.compile(rb"[\w+/=-]{16,}|\d+")
@@ -151,6 +156,17 @@ def _is_own(
 
 async def certificate_names(address: str, port: int, name: str = "") -> tuple[str, ...] | None:
     """Return the host names in the certificate at a port, or None if the port does not use TLS."""
+    names = await _served_names(address, port, name)
+    return None if names is None else tuple(filter(is_host_name, names))[:MOST_SITES]
+
+
+async def has_certificate_for(address: str, port: int, name: str) -> bool:
+    """Check whether the certificate that a port presents for ``name`` covers that name."""
+    names = await _served_names(address, port, name) or ()
+    return name in names or f"*.{name.partition('.')[2]}" in names
+
+
+async def _served_names(address: str, port: int, name: str) -> tuple[str, ...] | None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:
@@ -163,11 +179,36 @@ async def certificate_names(address: str, port: int, name: str = "") -> tuple[st
     der = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()
     try:
-        extensions = x509.load_der_x509_certificate(der or b"").extensions
-        listed = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension, x509.InvalidVersion):
+        return _names_in(x509.load_der_x509_certificate(der or b""))
+    except (ValueError, x509.InvalidVersion):
         return ()
-    return tuple(filter(is_host_name, listed.get_values_for_type(x509.DNSName)))[:MOST_SITES]
+
+
+def _names_in(certificate: x509.Certificate) -> tuple[str, ...]:
+    try:
+        listed = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+        return ()
+    return tuple(it.lower() for it in listed.get_values_for_type(x509.DNSName))
+
+
+def candidate_names(certificates: Iterable[str]) -> tuple[str, ...]:
+    """Return the names that a local server may have: those in its ``certificates`` and in the hosts file."""
+    served = (it for file in certificates for it in _certificates_in(Path(file))[:1])
+    names = chain((name for it in served for name in _names_in(it)), _names_of_this_machine())
+    unique = dict.fromkeys(islice(filter(is_host_name, names), MAX_HOSTS))
+    # A site's name is more likely to have a domain than the machine's name is.
+    ordered = sorted(unique, key=lambda it: "." not in it or it.startswith("localhost"))
+    return tuple(ordered[:MAX_CANDIDATES])
+
+
+def _names_of_this_machine() -> Iterator[str]:
+    for line in lines_in(HOSTS_FILE):
+        address, *names = line.partition("#")[0].lower().split()
+        family = socket.AF_INET6 if ":" in address else socket.AF_INET
+        # Lists of blocked sites use the unspecified address, which has only zeros.
+        if is_address(address) and address.strip("0.:") and _is_own(family, (address, 0)):
+            yield from (it for it in names if not it.startswith("ip6-"))
 
 
 async def trust_for(
@@ -175,10 +216,10 @@ async def trust_for(
 ) -> tuple[Trust, str]:
     """Return the strictest verification that ``target`` passes, and the reason if its dates are wrong.
 
-    A private certificate authority is searched for beside the server's ``certificates``.
+    A private certificate authority is searched for beside the server's ``certificates``, and in Caddy's storage.
     """
     authorities = await asyncio.to_thread(
-        lambda: list(islice(_authority_files(certificates), MAX_AUTHORITIES))
+        lambda: list(islice(filter(_is_usable, _authority_files(certificates)), MAX_AUTHORITIES))
     )
     for trust in (SYSTEM, *map(Trust, authorities), DATES_ONLY):
         try:
@@ -198,12 +239,19 @@ def _authority_files(certificates: Iterable[str]) -> Iterator[str]:
     """
     own = [Path(it) for it in certificates]
     served = {it for file in own for it in _certificates_in(file)[:1]}
+    # Caddy replaces the intermediate certificate beside its root every few days.
+    for storage in dict.fromkeys(it.parents[3] for it in own if it.match("certificates/*/*/*")):
+        yield from map(str, files_matching(storage, "pki/authorities/*/root.crt"))
     for directory in dict.fromkeys(it.parent for it in own):
         for pattern in ("*.crt", "*.pem", "*.cer"):
             for file in sorted(islice(directory.glob(pattern), MAX_FILES)):
                 found = _certificates_in(file)
                 if found and served.isdisjoint(found) and all(map(_is_authority, found)):
                     yield str(file)
+
+
+def _is_usable(file: str) -> bool:
+    return bool(_certificates_in(Path(file)))
 
 
 def _certificates_in(file: Path) -> list[x509.Certificate]:
