@@ -20,6 +20,7 @@ from engine.agents.ill_links import ill_callers
 from engine.agents.judgement import Judgement
 from engine.agents.lasting_trouble import began_ms
 from engine.agents.left_in_peace import is_stopped, overdue_starts
+from engine.agents.new_errors import new_errors
 from engine.agents.own_questions import suffers_since_ms
 from engine.agents.repair_fit import fits
 from engine.agents.resource_kinds import resource_kind
@@ -40,7 +41,7 @@ from engine.diagnosis.facts import Fact, fact_reasons, left_waiting, onset_ms
 from engine.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find
 from engine.diagnosis.kinds import kinds
 from engine.diagnosis.ranking import Ranking, Suspect
-from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 from engine.vocabulary import (
     Adjust,
     Evidence,
@@ -70,6 +71,8 @@ LAST_WORDS = 1_000
 """Weight of what a service said before it ended: that it has ended says more."""
 OVERDUE_START = 4.0
 """Weight of a start after which users were never served; less than that of a log line that names a cause."""
+NEW_ERROR = 4.0
+"""Weight of an error that a service has logged only since the probe gets server errors."""
 UNHEARD = 6_000
 """Weight of a link that lets nothing through."""
 _SIGNALS = {
@@ -152,6 +155,12 @@ def rank(
         return Diagnosis()
     case = _case(window, manifest, now_ms, replaced)
     known = [*call_reasons(case.earned), *fact_reasons(case.facts, case.troubles, case.graph)]
+    errors = new_errors(window, now_ms) if case.users_fail else {}
+    known += [
+        Reason(name, Ground.LINES, NEW_ERROR, it.template)
+        for name, it in errors.items()
+        if not case.facts[name].named_cause
+    ]
     if case.users_fail:
         late = overdue_starts(window, now_ms)
         known += [Reason(it, Ground.GONE, OVERDUE_START, str(Ground.GONE)) for it in late]
@@ -169,7 +178,9 @@ def rank(
         return Diagnosis()
     hypotheses = []
     for suspect in ranking.suspects:
-        evidence = _evidence(suspect, case, window, now_ms)
+        evidence = _evidence(
+            suspect, case, window, now_ms, errors.get(ServiceName(suspect.service))
+        )
         for kind, part in case.kinds(suspect.service, suspect.reasons).items():
             permille = int(1_000 * suspect.probability * part)
             if permille >= LEAST_PERMILLE:
@@ -329,7 +340,7 @@ def _with_untold_calls(
 
 
 def _evidence(
-    suspect: Suspect, case: _Case, window: SlidingWindow, now_ms: int
+    suspect: Suspect, case: _Case, window: SlidingWindow, now_ms: int, new_error: LogCount | None
 ) -> tuple[Evidence, ...]:
     """Everything that speaks for or against a suspect, strongest first.
 
@@ -371,6 +382,9 @@ def _evidence(
         named = [Evidence(Signal(service, SignalKind.EVENTS), weight, it) for it in replicas]
         found = [*named, *(it for it in found if it not in events)]
     said = line_of_cause(window, service, now_ms) or outcry(window, service, now_ms)
+    if said is None and new_error is not None:
+        said = new_error
+        found = [it for it in found if it.signal != Signal(service, SignalKind.LOGS)]
     if said is not None:
         signal = Signal(service, SignalKind.LOGS)
         found.insert(0, Evidence(signal, PLAIN_WORDS, said.template))

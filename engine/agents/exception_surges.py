@@ -16,7 +16,7 @@ from engine.telemetry.loudness import LOUD, names_thrown
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 from engine.vocabulary import ServiceName
 
-__all__ = ["cry_of", "last_words", "outcry"]
+__all__ = ["cry_of", "is_client_error", "last_words", "outcry"]
 
 LOUD_LEVELS = ("error", "critical")
 LOOK_BACK_MS = 2 * LATELY_MS
@@ -64,7 +64,8 @@ _WORDS = re.compile(
 
 
 @lru_cache(maxsize=4_096)
-def _is_of_clients(template: str) -> bool:
+def is_client_error(template: str) -> bool:
+    """Check whether a log line reports the mistake of a client."""
     if _REQUESTS.search(template) is not None:
         return True
     thrown = _CLASS.search(template)
@@ -82,7 +83,7 @@ def cry_of(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount
         for it in window.logs(service, now_ms - LOOK_BACK_MS, now_ms)
         if (it.level == "critical" or (it.level == "error" and names_thrown(it.template)))
         and it.cause not in REFUSALS
-        and not _is_of_clients(it.template)
+        and not is_client_error(it.template)
     ]
     witnesses: dict[int, int] = {}
     new = []

@@ -210,7 +210,7 @@ def _at_work(name: str, window: SlidingWindow, now_ms: int) -> str:
         return f"stopped: {view.life.hold}" if by_upgrade else "stopped by somebody"
     if view.life.hold is Hold.DEPLOYMENT and view.life.state in STARTS and not view.life.up_ms:
         return _AT_WORK[Who.DEPLOYMENT]
-    return _AT_WORK.get(view.life.by, "") if view.is_coming(now_ms) else ""
+    return _AT_WORK.get(view.life.by, "") if view.is_coming(now_ms) and not view.erring_ms else ""
 
 
 def _start_in_words(name: str, window: SlidingWindow, now_ms: int) -> str:

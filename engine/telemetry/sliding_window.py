@@ -34,7 +34,7 @@ from engine.telemetry.kept_waiting import KeptWaiting
 from engine.telemetry.loudness import is_frame, names_thrown
 from engine.telemetry.observations_to_records import MOST_LINES, level_of, levels_of, line_of
 from engine.telemetry.own_time import OwnTime
-from engine.telemetry.probe_failures import CheckFailures, status_reason
+from engine.telemetry.probe_failures import PROBE, CheckFailures, status_reason
 from engine.telemetry.provenance import Provenance
 from engine.telemetry.records import LogRecord, Point, Span
 from engine.telemetry.samples import USERS as USERS
@@ -82,6 +82,8 @@ MAX_SAMPLES = 3_000_000
 """Of all metrics together: some 100 MB in each process, while a fleet tells 20,000 of them."""
 _OWN_ERRORS = frozenset(map(status_reason, (500, 501)))
 """Responses of a running application. A proxy, or a service that is warming up, sends 502, 503 or 504."""
+ERROR_LINES_MS = 5_000
+"""An error that is logged twice within this period belongs to the requests that fail now."""
 _DOWN = frozenset({State.DEAD, State.QUIT})
 Link = tuple[str, ServiceName]
 Seen = TypeVar("Seen", HealthSeen, LogSeen)
@@ -331,6 +333,7 @@ class SlidingWindow:
                     self._halted_ms.setdefault(status.name, seen.at_ms)
                 self._waiting[status.name].tell(seen.at_ms, status.unanswered)
                 ring.append((seen.at_ms, self._is_there(status, seen.at_ms)))
+                self._note_proxied_error(status.name, seen.at_ms)
                 for level in levels_of(seen.at_ms, status):
                     self._add_level(level)
 
@@ -396,6 +399,37 @@ class SlidingWindow:
         view = self._lives.get(service)
         if view is not None and reason in _OWN_ERRORS:
             self._lives[service] = failed_request(view, asked_ms, at_ms)
+
+    def _note_proxied_error(self, service: ServiceName, now_ms: int) -> None:
+        """Record that a starting service has started, if a proxy passes its errors on to the probe.
+
+        The service logs these errors and its callers do not: a caller that cannot reach it logs that.
+        """
+        view, spec = self._lives.get(service), self.manifest.spec(service)
+        if view is None or view.erring_ms or not view.is_coming(now_ms):
+            return
+        callers = self.manifest.callers_of(service)
+        failed_ms = [
+            it.at_ms
+            for it in self.check_failures.current(now_ms)
+            if it.check == PROBE and it.reason in _OWN_ERRORS and it.service in callers
+        ]
+        if not failed_ms or spec is None or spec.kind != "http" or spec.job:
+            return
+        since_ms = max(view.life.since_ms + 1, now_ms - ERROR_LINES_MS)
+
+        def error_counts(name: str) -> list[int]:
+            lines = self.logs(name, since_ms, now_ms)
+            return [it.count for it in lines if it.level in ("error", "critical")]
+
+        awaits_dependency = any(
+            name != service and it.is_worked_on(now_ms)
+            for name, it in self._lives.items()
+            if service in self.manifest.callers_of(name)
+        )
+        is_repeated = max(error_counts(service), default=0) > 1
+        if is_repeated and not awaits_dependency and not any(map(error_counts, callers)):
+            self._lives[service] = failed_request(view, max(failed_ms), now_ms)
 
     def _add_page(self, link: Link, series: LinkSeries) -> None:
         """Take in what the page has answered that users ask, if this agent asks it itself."""

@@ -1,0 +1,188 @@
+"""Five agents and a service behind a proxy whose new release fails every request."""
+
+import pytest
+from msgspec.structs import replace
+
+from engine.agents.left_in_peace import why_it_waits
+from engine.agents.mind import Mind, Now
+from engine.agents.new_errors import new_errors
+from engine.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.council import Council, IncidentStatus
+from engine.life import Course, follow
+from engine.orchestrators.look import Look
+from engine.projection import Projection
+from engine.telemetry.probe_failures import status_reason
+from engine.telemetry.samples import (
+    HealthAnswer,
+    HealthSeen,
+    LinkSeen,
+    LogSeen,
+    Observation,
+    StatusSeen,
+)
+from engine.telemetry.sliding_window import USERS, SlidingWindow
+from engine.vocabulary import FaultKind, Generation, Hypothesis, Proposed, ServiceName
+from tests.court import AGENTS, MANIFEST, VERIFIER, Court, make_genesis, signer_of
+from tests.unit.agents.test_mind import Memory
+
+BEGAN_MS = 1_800_000_000_000
+PROXY, SHOP, REDIS = map(ServiceName, ("proxy", "shop", "redis"))
+FLEET = replace(
+    MANIFEST,
+    service=tuple(
+        replace(MANIFEST.service[0], name=name, kind=kind, aliases=())
+        for name, kind in ((PROXY, "http"), (SHOP, "http"), (REDIS, "redis"))
+    ),
+    call=(
+        replace(MANIFEST.call[0], caller=PROXY, callee=SHOP),
+        replace(MANIFEST.call[0], caller=SHOP, callee=REDIS),
+    ),
+)
+TYPE_ERROR = (SHOP, "GET / failed TypeError: Cannot read properties of undefined (reading <text>)")
+FRAME = (SHOP, "at price (app.js:<number>:<number>)")
+NO_UPSTREAM = (PROXY, "dial tcp <address>: connect: connection refused")
+NO_REDIS = (SHOP, "redis <url> failed: connect ECONNREFUSED <address>")
+
+
+class Site:
+    """The probe requests ``proxy``, which calls ``shop``, which calls ``redis``."""
+
+    def __init__(self, *routine: tuple[ServiceName, str], has_health_check: bool = True) -> None:
+        self.court, self.now_ms = Court(), BEGAN_MS
+        self.court.genesis = make_genesis(manifest=FLEET)
+        self.court.council = Council(self.court.genesis, self.court.rules, FLEET, VERIFIER)
+        self.windows = [SlidingWindow(FLEET, awaits_all=False) for _ in AGENTS]
+        self.minds = [
+            Mind(agent, signer_of(agent), self.court.council, window, Memory())
+            for agent, window in zip(AGENTS, self.windows, strict=True)
+        ]
+        self.looks = {it.name: Look(True, "first", 7, BEGAN_MS - 3_600_000) for it in FLEET.service}
+        self.courses: dict[str, Course] = {}
+        self.plans: list[Proposed] = []
+        self.has_health_check = has_health_check
+        self.requests = self.errors = 0
+        self.run(40, 200, *routine)
+
+    def restart(self, service: ServiceName) -> None:
+        self.looks[service] = Look(True, f"run {self.now_ms}", 8, self.now_ms)
+
+    def run(self, seconds: int, status: int, *lines: tuple[ServiceName, str]) -> None:
+        for _ in range(seconds):
+            self.now_ms += 1_000
+            seen: list[Observation] = [StatusSeen(self.now_ms, self._status())]
+            if self.now_ms % 3_000 == 0:
+                reason = status_reason(status) if status != 200 else ""
+                self.requests, self.errors = self.requests + 1, self.errors + bool(reason)
+                probe = LinkSeen(self.now_ms, USERS, PROXY, self.requests, self.errors)
+                seen.append(replace(probe, reason=reason))
+                if self.has_health_check:
+                    seen.append(HealthSeen(self.now_ms, SHOP, HealthAnswer.WELL, 5))
+            seen += [LogSeen(self.now_ms, service, "error", text, 1) for service, text in lines]
+            for window in self.windows:
+                for it in seen:
+                    window.add(it)
+            for mind in self.minds:
+                for operation in mind.step(Now(self.now_ms, self.now_ms)):
+                    self.court.say(mind.agent, operation)
+                    if isinstance(operation, Proposed):
+                        self.plans.append(operation)
+
+    def _status(self) -> FleetStatus:
+        statuses = []
+        for name, look in self.looks.items():
+            self.courses[name], _ = follow(name, self.courses.get(name), look, self.now_ms)
+            instance = Generation(look.pid, look.started_ms, "1")
+            statuses.append(ServiceStatus(name, look.alive, instance, life=self.courses[name].life))
+        return FleetStatus(tuple(statuses))
+
+    @property
+    def statuses(self) -> list[IncidentStatus]:
+        return [it.status for it in self.court.council.incidents.values()]
+
+    @property
+    def suspect(self) -> Hypothesis:
+        (incident,) = self.court.council.open_incidents
+        assert incident.told_diagnosis is not None
+        return incident.told_diagnosis.hypotheses[0]
+
+
+@pytest.mark.parametrize("has_health_check", [True, False])
+def test_a_release_that_answers_500_is_the_suspect_and_is_not_restarted(
+    has_health_check: bool,
+) -> None:
+    site = Site(has_health_check=has_health_check)
+    site.restart(SHOP)
+    site.run(1, 502, NO_UPSTREAM)
+    site.run(22, 500, TYPE_ERROR, FRAME)
+
+    assert site.statuses == [IncidentStatus.HANDED_OVER]
+    assert (site.suspect.service, site.suspect.kind) == (SHOP, FaultKind.ERRORS)
+    assert site.suspect.evidence[0].template == TYPE_ERROR[1]
+    assert "starting" not in why_it_waits(site.windows[0], SHOP, site.now_ms)
+    state = Projection(site.court.council, site.windows[0]).state(site.now_ms)
+    assert "is starting" not in str(state)
+    site.run(35, 500, TYPE_ERROR, FRAME)
+    assert site.plans == []
+
+
+def test_an_error_of_an_earlier_outage_is_not_routine() -> None:
+    site = Site()
+    site.run(10, 500, TYPE_ERROR)
+    site.run(60, 200)
+    site.run(10, 500, TYPE_ERROR)
+
+    assert list(new_errors(site.windows[0], site.now_ms)) == [SHOP]
+
+
+def test_a_routine_error_explains_no_outage() -> None:
+    site = Site(TYPE_ERROR)
+    site.run(10, 500, TYPE_ERROR)
+
+    assert new_errors(site.windows[0], site.now_ms) == {}
+
+
+def test_the_proxy_is_not_blamed_for_reporting_its_upstream() -> None:
+    site = Site()
+    site.run(10, 502, NO_UPSTREAM)
+
+    assert new_errors(site.windows[0], site.now_ms) == {}
+
+
+def test_a_stopped_dependency_remains_the_suspect() -> None:
+    site = Site()
+    site.looks[REDIS] = replace(
+        site.looks[REDIS], alive=False, on_purpose=True, ended_ms=site.now_ms
+    )
+    site.run(40, 503, NO_REDIS)
+
+    assert site.suspect.service == REDIS
+
+
+@pytest.mark.parametrize(
+    ("restarted", "status", "lines"),
+    [
+        (SHOP, 502, (NO_UPSTREAM, NO_REDIS)),
+        (SHOP, 503, (NO_REDIS,)),
+        (SHOP, 500, ((PROXY, "ConnectionError: shop is unavailable"), NO_REDIS)),
+        (REDIS, 500, (NO_REDIS, (REDIS, "the database is starting up"))),
+    ],
+)
+def test_a_start_that_logs_errors_before_it_listens_opens_nothing(
+    restarted: ServiceName, status: int, lines: tuple[tuple[ServiceName, str], ...]
+) -> None:
+    site = Site(has_health_check=False)
+    site.restart(restarted)
+    site.run(18, status, *lines)
+    site.run(30, 200)
+
+    assert site.statuses == []
+
+
+def test_a_deployment_of_a_service_and_its_store_opens_nothing() -> None:
+    site = Site(has_health_check=False)
+    site.restart(SHOP)
+    site.restart(REDIS)
+    site.run(18, 500, NO_REDIS)
+    site.run(30, 200)
+
+    assert site.statuses == []
