@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import msgspec
+
 from engine.exit_codes import OUT_OF_MEMORY
 from engine.orchestrators.found import Found, Told, kind_of
 from engine.orchestrators.health_pages import is_page
@@ -30,6 +32,11 @@ _TOOL_IMAGE = re.compile(
 _CLIENT_COMMAND = re.compile(
     r"\b(?:\w*dump(?:all)?|pg_basebackup|psql|(?:redis|valkey)-cli|mongosh|crond?|sleep infinity)\b"
 )
+MAX_ROUTED_NAMES = 8
+"""Each name costs discovery a request on each port of the proxy."""
+_READS_LABELS = re.compile(r"traefik|caddy-docker-proxy")
+_ROUTE_LABEL = re.compile(r"traefik\.http\.routers\.[^.]+\.rule|caddy(?:_\d+)?")
+_ROUTED_NAME = re.compile(r"(?:^|[`\", ]|://)([a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)+)(?=$|[`\", :])")
 
 
 def services(
@@ -40,6 +47,7 @@ def services(
     ``listens`` has, by container ID, whether it accepts connections, where that could be seen.
     """
     found: dict[tuple[str, str], Found] = {}
+    routed: list[str] = []
     for container in inspected:
         labels = _of(container, "Config", "Labels") or {}
         if (
@@ -52,11 +60,22 @@ def services(
         ):
             continue
         service = _service(container, labels, (listens or {}).get(str(container.get("Id"))))
+        routed += _routed_names(labels)
         key = (service.place, service.name)
         # Of several copies the one that runs is shown.
         if key not in found or (found[key].state and not service.state):
             found[key] = service
-    return tuple(found.values())
+    sites = tuple(dict.fromkeys(routed))[:MAX_ROUTED_NAMES]
+    return tuple(
+        msgspec.structs.replace(it, sites=sites) if _READS_LABELS.search(it.program) else it
+        for it in found.values()
+    )
+
+
+def _routed_names(labels: Mapping[str, str]) -> list[str]:
+    """Return the host names in a container's labels for Traefik or caddy-docker-proxy."""
+    rules = (str(value) for key, value in labels.items() if _ROUTE_LABEL.fullmatch(key))
+    return [name for rule in rules for name in _ROUTED_NAME.findall(rule)]
 
 
 def _of(container: Mapping[str, Any], *way: str) -> Any:  # noqa: ANN401 -- as Docker prints it

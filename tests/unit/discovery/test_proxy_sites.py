@@ -17,6 +17,7 @@ from engine.discovery.fronts import choose_probe, pages_of
 from engine.discovery.look_around import Surroundings
 from engine.discovery.processes import with_processes
 from engine.discovery.proxy_settings import ProxyProcess, read_proxy_settings
+from engine.orchestrators.docker import listed
 from engine.orchestrators.found import Evidence, Found, FoundCall, Promised
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
@@ -209,3 +210,13 @@ async def test_connect_prints_the_settings_to_use_instead_of_a_probe_that_fails(
 
     assert shown is not None
     assert f'url = "http://127.0.0.1:{behind}/"\nservice = "app"' in shown.warning
+
+
+def test_traefik_gets_the_names_in_the_labels_of_other_containers() -> None:
+    rule = {"traefik.http.routers.shop.rule": "Host(`shop.test`) && !Path(`/robots.txt`)"}
+    containers = [
+        {"Name": "/proxy", "Config": {"Image": "traefik:v3"}},
+        {"Name": "/shop", "Config": {"Image": "shop", "Labels": rule}},
+    ]
+
+    assert [it.sites for it in listed.services(containers)] == [("shop.test",), ()]
