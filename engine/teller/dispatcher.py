@@ -14,6 +14,7 @@ from engine.teller.escalation import Calls
 from engine.teller.letters import Habit, Listener
 from engine.teller.message import Message, message_of
 from engine.teller.novelty import AlarmCauses
+from engine.teller.ongoing import with_ongoing
 from engine.teller.own_alarms import OwnAlarms
 from engine.teller.settings import Tell
 from engine.teller.situation import Alarm, Situation
@@ -103,7 +104,7 @@ class Dispatcher:
         """
         own = self._own.step(situation, silent_ms, monotonic_ms)
         grouped = self._memory.board.step(situation, own, now_ms, standing)
-        messages = [with_program_name(it) for it in grouped]
+        messages = [with_ongoing(with_program_name(it), situation) for it in grouped]
         self._messages = {message.name: message for message in messages}
         self._remember(messages, own)
         calls, steps = self._memory.calls, self._tell.steps

@@ -52,6 +52,8 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     """Rises with each new incident or new cause in the message, but not with a repeat."""
     is_storm: bool = False
     """Whether the message covers so many incidents that its updates are rate-limited."""
+    ongoing: str = ""
+    """What else is failing when the end is announced. A change of it alone is never sent."""
 
     @property
     def is_over(self) -> bool:
@@ -66,7 +68,8 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def digest(self) -> str:
         """Another one for everything that reads otherwise."""
-        return digest_of("message", encode(msgspec.structs.replace(self, settled=False))).hex()[:16]
+        lasting = msgspec.structs.replace(self, settled=False, ongoing="")
+        return digest_of("message", encode(lasting)).hex()[:16]
 
     def subject(self) -> str:
         """What it is about, however it stands: ``[shop] Payments crashed``."""
@@ -83,7 +86,12 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.acknowledged and not self.is_over:
             return f"{self.acknowledged} looks after it"
         if self.is_over and self.do:
-            return f"It is over. If nobody has fixed the cause: {self.do[:1].lower()}{self.do[1:]}"
+            advice = f"If nobody has fixed the cause: {self.do[:1].lower()}{self.do[1:]}"
+            if self.ongoing:
+                return f"This incident is over. {advice.rstrip('.')}. Note that {self.ongoing}"
+            return f"It is over. {advice}"
+        if self.is_over and self.ongoing:
+            return f"This incident is over, but {self.ongoing}"
         return (self.do if self.stage.is_urgent else "") or _STATUS[self.stage]
 
 
