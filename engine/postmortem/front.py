@@ -109,7 +109,8 @@ def _how_long(told: Postmortem, at: At) -> str:
     lasted_ms, felt_ms = told.ended_ms - told.began_ms, told.impact.bad_ms
     clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
     began, end = at(told.began_ms, clock), at(told.ended_ms, f"{clock} %Z")
-    users = f"{span(felt_ms)} for users, " if felt_ms else ""
+    at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "
+    users = f"{at_least}{span(felt_ms)} for users, " if felt_ms else ""
     return f"{users}{span(lasted_ms)}{' in all' if users else ''} on {first}, from {began} to {day}{end}."
 
 

@@ -130,8 +130,12 @@ class Sections:
                 "make may still have failed."
             )
         else:
+            closed_ms = self._told.ended_ms
+            open_end = "until now"
+            if closed_ms:
+                open_end = f"until the incident closed at {self._moment(closed_ms)}"
             spans = [
-                f"from {self._moment(since)} {f'to {self._moment(end)}' if end else 'until now'}"
+                f"from {self._moment(since)} {f'to {self._moment(end)}' if end else open_end}"
                 for since, end in felt.bad[:5]
             ]
             more = f" and {len(felt.bad) - 5} more times" if len(felt.bad) > 5 else ""

@@ -282,12 +282,26 @@ def _cause(incident: Incident, gathered: Gathering) -> Cause:
         if said.hypotheses
         and (said.hypotheses[0].service, said.hypotheses[0].kind) == (first.service, first.kind)
     ]
+    suspect = _suspect(first, gathered)
+    less_likely = _distinct((_suspect(it, gathered) for it in others), [suspect])
+    ruled_out = (_suspect(it, gathered) for it in diagnosis.ruled_out)
     return Cause(
-        suspect=_suspect(first, gathered),
+        suspect=suspect,
         found_by=tuple(dict.fromkeys(found_by)),
-        less_likely=tuple(_suspect(it, gathered) for it in others),
-        ruled_out=tuple(_suspect(it, gathered) for it in diagnosis.ruled_out),
+        less_likely=less_likely,
+        ruled_out=_distinct(ruled_out, [suspect, *less_likely]),
     )
+
+
+def _distinct(suspects: Iterable[Suspect], listed: Iterable[Suspect]) -> tuple[Suspect, ...]:
+    """Drop repeated causes: hypotheses of different kinds read the same if they cite one error."""
+    known = {(it.service, it.text) for it in listed}
+    found = []
+    for it in suspects:
+        if (it.service, it.text) not in known:
+            known.add((it.service, it.text))
+            found.append(it)
+    return tuple(found)
 
 
 def _suspect(hypothesis: Hypothesis, gathered: Gathering) -> Suspect:
