@@ -124,8 +124,13 @@ class Served:
             return UNASKED, series.last_ms or now_ms
         if answers[0].failing_ms:
             word = HANGING if answers[0].took_ms >= WAITED_MS else FAILING
-            since_ms = min(it.failing_ms for it in answers)
-            return word, max(since_ms, self._well_ms.get(link, 0))
+            well_ms = self._well_ms.get(link, 0)
+            # A run of intermittent failures began before the last success: use the failed request.
+            since_ms = min(
+                it.failing_ms if it.failing_ms >= well_ms else it.at_ms - it.took_ms
+                for it in answers
+            )
+            return word, max(since_ms, well_ms)
         if now_ms - answers[0].at_ms > MAX_SUCCESS_AGE_MS:
             return UNASKED, answers[0].at_ms
         self._well_ms[link] = max(self._well_ms.get(link, 0), answers[0].at_ms)

@@ -186,3 +186,14 @@ def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
     assert fresh is not None
     assert stale is not None
     assert (fresh.health, stale.health, stale.word) == (Health.OK, Health.UNKNOWN, "no data")
+
+
+def test_an_outage_soon_after_another_begins_with_its_own_first_failure() -> None:
+    # The agents count both outages as one run of intermittent failures, from second 10 on.
+    first = [told(ONE, 11, 10), told(TWO, 12, 11)]
+    well = [told(ONE, 20), told(TWO, 22)]
+    second = [told(ONE, 36, 10), told(TWO, 37, 11)]
+
+    state = after((0, 80), tried=[*first, *well, *second])
+
+    assert state.links["users>gateway"].since_ms == second[0].at_ms - second[0].took_ms
