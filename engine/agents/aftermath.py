@@ -73,6 +73,13 @@ def recovered(
     )
 
 
+def are_healthy(
+    window: SlidingWindow, services: Collection[ServiceName], since_ms: int, now_ms: int
+) -> bool:
+    """Check the status, health checks, logs and alerts of ``services``, but not the calls to them."""
+    return all(_is_well(window, name, since_ms, now_ms) for name in services)
+
+
 def worse(
     window: SlidingWindow,
     manifest: Manifest,

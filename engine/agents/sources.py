@@ -67,7 +67,7 @@ def is_well_again(window: SlidingWindow, source: Source, since_ms: int, now_ms: 
             return window.is_answered_well(service, since_ms)
         case SourceKind.ORCHESTRATOR:
             status, view = window.status(service), window.life(service)
-            is_there = status is not None and status.alive
+            is_there = status is not None and status.alive and not status.halted
             is_done = view is not None and view.life.state is State.ENDED
             is_missed = not (is_done or has_quit_unmissed(window, service, now_ms))
             return (is_there or not is_missed) and window.is_told_after(service, since_ms)

@@ -11,7 +11,7 @@ from engine.agents.stopwatch import Now, Stopwatch
 from engine.cluster.fleet_manifest import Manifest
 from engine.council import Council, Incident
 from engine.telemetry.sliding_window import Link, SlidingWindow
-from engine.vocabulary import Cited
+from engine.vocabulary import Cited, ServiceName
 
 
 def is_over(
@@ -35,8 +35,21 @@ def is_over(
     causes = causes_of(incident)
     about = causes | joined if causes else causes
     apart = shown_elsewhere(incident, council)
+    # Another incident excuses failed calls to a service, but not the fault that opened this one.
+    excused = apart & _opened_by(incident)
+    if not causes and not aftermath.are_healthy(window, excused, since_ms, now_ms):
+        return False
     felt = _felt_on(incident, council.manifest)
     return aftermath.recovered(window, council.manifest, since_ms, now_ms, about, apart, felt)
+
+
+def _opened_by(incident: Incident) -> set[ServiceName]:
+    """Return the services whose own state, as opposed to the calls to them, opened ``incident``."""
+    return {
+        it.signal.service
+        for it in incident.anomalies
+        if not it.signal.caller and it.likelihood_permille >= aftermath.ALARM_PERMILLE
+    }
 
 
 def _felt_on(incident: Incident, manifest: Manifest) -> set[Link]:

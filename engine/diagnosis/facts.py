@@ -89,6 +89,8 @@ class Fact(NamedTuple):
     """Whether what it has to do waits, and only gets more."""
     fails_tls: bool = False
     """Whether the probe or its health check cannot establish TLS with it."""
+    is_halted: bool = False
+    """Whether a signal has stopped its process. No dependency can be the reason for that."""
 
     @property
     def newest_change_ms(self) -> int | None:
@@ -180,7 +182,7 @@ def left_waiting(
         for service, fact in facts.items()
         if _is_out(fact, now_ms) and (among is None or service in among)
         for caller in graph.reached_by.get(service, ())
-        if _depends(caller, service, graph)
+        if _depends(caller, service, graph) and not (caller in facts and facts[caller].is_halted)
     )
 
 
@@ -250,7 +252,7 @@ def _liveness(fact: Fact, trouble: Trouble, below: Sequence[Fact]) -> float:
     """
     if fact.fails_tls:
         return TLS_FAILURE
-    if any(it.gone or it.refused or it.silent for it in below):
+    if not fact.is_halted and any(it.gone or it.refused or it.silent for it in below):
         return GONE[min(fact.gone, len(GONE) - 1)]
     not_answering = max(fact.refused, fact.silent, trouble.unanswered)
     ill = min(MOST_NOT_ANSWERING, NOT_ANSWERING * not_answering)
