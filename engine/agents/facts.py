@@ -80,6 +80,7 @@ def _fact(
         silent=HALTED
         if window.is_halted(service, now_ms)
         else _run(window, service, HealthAnswer.SILENT, now_ms, calm_ms),
+        is_halted=window.is_halted(service, now_ms),
         works_on=works_on(window, service, now_ms),
         answers_somebody=answers_somebody(window, service, now_ms),
         unwell=_run(window, service, HealthAnswer.UNWELL, now_ms, calm_ms),
