@@ -1,8 +1,11 @@
 """What an orchestrator complains of, as one agent's window has it, and who can mend what is said (pure)."""
 
+from msgspec.structs import replace
+
 from engine.agents.beyond_repair import line_for_people, released_ms
 from engine.agents.judgement import Judgement
-from engine.cluster.complaints import Complaint
+from engine.agents.own_questions import suffers_since_ms
+from engine.cluster.complaints import Complaint, ComplaintKind
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import Evidence, Plan, ServiceName, Signal, SignalKind, Verdict
 
@@ -12,6 +15,9 @@ DOWN_MS = 30_000
 """So long where nothing else of the service works."""
 PASSES_MS = 600_000
 """So long where it may pass and the release before serves: then Kubernetes gives a release up, too."""
+HEALTH_CHECK_MS = 35_000
+"""Docker changes its verdict at the next health check, which by default comes after 30 s."""
+_UNHEALTHY = frozenset({ComplaintKind.UNHEALTHY, ComplaintKind.ALL_UNHEALTHY})
 
 
 def complaints_of(
@@ -25,10 +31,39 @@ def complaints_of(
     if status is None or not window.knows_status(service, now_ms):
         return ()
     return tuple(
-        it
+        _by_dependencies(window, service, it)
         for it in status.complaints
         if not (it.is_new_release and it.meaning.may_pass) or _stands(it, now_ms)
+        if not _may_be_stale(window, it, now_ms)
     )
+
+
+def _by_dependencies(window: SlidingWindow, service: ServiceName, found: Complaint) -> Complaint:
+    """Return ``found``, without the claim of a shared cause if ``service`` has no dependency."""
+    if found.kind is not ComplaintKind.ALL_UNHEALTHY:
+        return found
+    has_dependency = any(it.caller == service for it in window.manifest.call)
+    return found if has_dependency else replace(found, kind=ComplaintKind.UNHEALTHY)
+
+
+def _may_be_stale(window: SlidingWindow, found: Complaint, now_ms: int) -> bool:
+    """Check whether an ``unhealthy`` mark dates from an outage that ended before Docker's next check."""
+    if found.kind not in _UNHEALTHY or suffers_since_ms(window, now_ms) is not None:
+        return False
+    for link, series in window.links.items():
+        if not window.is_own_page(link):
+            continue
+        steps = series.steps(now_ms - 2 * HEALTH_CHECK_MS, now_ms)
+        failed = 0
+        for step in (it for it in steps if it.counts.requests):
+            if step.counts.errors:
+                failed += step.counts.errors
+                continue
+            # A single failed probe is no outage: it may have reached the one replica that hangs.
+            if failed > 1 and step.end_ms > max(found.since_ms, now_ms - HEALTH_CHECK_MS):
+                return True
+            failed = 0
+    return False
 
 
 def standing_complaint(

@@ -21,7 +21,7 @@ from engine.agents.aftermath import recovered as recovered
 from engine.agents.aftermath import worse as worse
 from engine.agents.backlogs import backlogs
 from engine.agents.beyond_repair import REPEATED
-from engine.agents.complaints import standing_complaint
+from engine.agents.complaints import HEALTH_CHECK_MS, standing_complaint
 from engine.agents.judgement import Judgement
 from engine.agents.lasting_trouble import lasting
 from engine.agents.left_in_peace import calm_from_ms, dependents_of, is_stopped
@@ -59,8 +59,6 @@ HALTED_MS = 10_000
 SILENCE_SPAN_MS = 5_500
 SAID_MS = 15_000
 """So long a cause that a log has named still counts."""
-HEALTH_CHECK_MS = 35_000
-"""Docker changes its verdict at the next health check, which by default comes after 30 s."""
 LASTS_MS = 45_000
 """So long a sign of what lasts may stand after its cause."""
 _DEAD_PERMILLE = (0, 600, 960, 990)

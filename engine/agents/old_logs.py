@@ -4,6 +4,7 @@ from engine.agents.beyond_repair import LATELY_MS, LOUD, REPEATED, insists, line
 from engine.agents.exception_surges import LOUD_LEVELS, outcry
 from engine.agents.lasting_trouble import onsets_ms
 from engine.agents.quitting import LOGGED_MS
+from engine.life import Who
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 from engine.vocabulary import ServiceName, Signal, SignalKind
 
@@ -15,6 +16,7 @@ BEFORE_ONSET_MS = 30_000
 
 def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now_ms: int) -> bool:
     """Check whether ``service`` repeats a known cause or a new exception, also after ``ended_ms``."""
+    ended_ms = max(ended_ms, _dependencies_back_ms(window, service, now_ms))
     if insists(window, service, now_ms) and (named := line_of_cause(window, service, now_ms)):
         lines = _lines_after(window, service, ended_ms, now_ms, LATELY_MS)
         if sum(it.count for it in lines if it.cause == named.cause) >= REPEATED:
@@ -32,12 +34,31 @@ def logs_errors(window: SlidingWindow, service: ServiceName, ended_ms: int, now_
 
 def rests_on_old_lines(window: SlidingWindow, signal: Signal, ended_ms: int, now_ms: int) -> bool:
     """Check whether a lasting log anomaly has had no unusual line since ``ended_ms``."""
-    if signal.kind is not SignalKind.LOGS or now_ms - ended_ms > LOGGED_MS:
+    if signal.kind is not SignalKind.LOGS:
+        return False
+    ended_ms = max(ended_ms, _dependencies_back_ms(window, signal.service, now_ms))
+    if now_ms - ended_ms > LOGGED_MS:
         return False
     onset_ms = onsets_ms(window, now_ms).get(signal, now_ms)
     usual = {it.template for it in window.logs(signal.service, 0, onset_ms - BEFORE_ONSET_MS)}
     lines = _lines_after(window, signal.service, ended_ms, now_ms)
     return not any(it.level in LOUD and it.template not in usual for it in lines)
+
+
+def _dependencies_back_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
+    """Return when the last restarted dependency of ``service`` served again; ``now_ms`` while one is starting.
+
+    Earlier error lines are explained by that dependency, even if its incident is still open. 0 without a restart.
+    """
+    views = [window.life(it.callee) for it in window.manifest.call if it.caller == service]
+    return max(
+        (
+            now_ms if it.is_starting(now_ms) else min(it.serving_ms, it.judged_from_ms)
+            for it in views
+            if it is not None and it.life.by is not Who.UNKNOWN
+        ),
+        default=0,
+    )
 
 
 def _lines_after(

@@ -104,6 +104,8 @@ class ComplaintKind(StrEnum):
     """Docker's verdict on a container's health check."""
     NEVER_HEALTHY = "never-healthy"
     """The same for a container that was never seen to pass the check: a restart would change nothing."""
+    ALL_UNHEALTHY = "all-unhealthy"
+    """Every replica began to fail its health check at about the same time, and none is halted or has crashed."""
     HALTED = "halted"
     """A signal has stopped the processes of one replica."""
     REPLICA_DOWN = "replica-down"
@@ -358,6 +360,14 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
         "fails its Docker health check",
         "read the output of the health check",
         restart_may_mend=True,
+        is_symptom=True,
+        command=_SHOW_HEALTH,
+        incident_after_ms=0,
+    ),
+    ComplaintKind.ALL_UNHEALTHY: Meaning(
+        "and all other replicas began to fail their Docker health checks together",
+        "look for a shared cause in the service's dependencies, such as a database lock",
+        release_may_bring=False,
         is_symptom=True,
         command=_SHOW_HEALTH,
         incident_after_ms=0,

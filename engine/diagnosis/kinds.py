@@ -27,6 +27,7 @@ _FAILS_CHECK = frozenset(
     {
         ComplaintKind.FAILS_PROBE,
         ComplaintKind.UNHEALTHY,
+        ComplaintKind.ALL_UNHEALTHY,
         ComplaintKind.NEVER_HEALTHY,
         ComplaintKind.HALTED,
     }

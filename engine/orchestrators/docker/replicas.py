@@ -2,6 +2,8 @@
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from engine.cluster.complaints import MAX_COMPLAINTS, Complaint, ComplaintKind
 from engine.life import MAX_DEPLOYMENT_MS
 from engine.orchestrators.docker.state import PROJECT, Container, End, unix_ms, was_stopped
@@ -9,6 +11,8 @@ from engine.orchestrators.docker.state import PROJECT, Container, End, unix_ms, 
 __all__ = ["current", "deploying", "findings"]
 
 MAX_NAME = 100
+TOGETHER_MS = 60_000
+"""Replicas whose checks began to fail within this time failed together: two of Docker's default intervals."""
 
 
 def current(containers: Sequence[Container], now_ms: int) -> Sequence[Container]:
@@ -62,7 +66,18 @@ def findings(
         else:
             continue
         found.append(_finding(it, kind, since_ms, detail, serves=serves))
+    if all(it.kind is ComplaintKind.UNHEALTHY for it in found) and _fail_together(alive):
+        found = [replace(it, kind=ComplaintKind.ALL_UNHEALTHY, serves=False) for it in found]
     return tuple(found[:MAX_COMPLAINTS])
+
+
+def _fail_together(alive: Sequence[Container]) -> bool:
+    """Check whether several replicas all began to fail their checks at about the same time.
+
+    Docker marks them one after another, so a replica counts from its first failed check.
+    """
+    onsets = [it.state.health.failing_since_ms if it.state.health else 0 for it in alive]
+    return len(onsets) > 1 and all(onsets) and max(onsets) - min(onsets) <= TOGETHER_MS
 
 
 def _works(container: Container, halted: Collection[str]) -> bool:
