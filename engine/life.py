@@ -232,7 +232,7 @@ def _begun(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life
         return Life(State.STARTING, since_ms, up_ms=up_ms)
     before = known.life
     is_same = told.run == known.run and told.restarts <= known.restarts
-    if is_same and before.state in STARTS:
+    if (is_same or _is_scaled_down(known, told)) and before.state in STARTS:
         return msgspec.structs.replace(before, up_ms=before.up_ms or up_ms)
     if _is_named_now(known, told):
         since_ms = told.started_ms or before.since_ms
@@ -254,6 +254,13 @@ def _begun(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life
     is_new = _differ(known.release, told.release) or _differ(known.made, told.made)
     by = Who.DEPLOYMENT if is_new else told.replaced_by or Who.PERSON
     return Life(State.RESTARTED, since_ms, by, up_ms=up_ms)
+
+
+def _is_scaled_down(known: Course, told: Told) -> bool:
+    """Check whether replicas were removed and no process was started."""
+    is_older = 0 < told.started_ms <= known.life.since_ms and told.restarts <= known.restarts
+    is_fewer = 0 < told.replicas < known.replicas
+    return is_fewer and is_older and not _differ(known.release, told.release)
 
 
 def _is_named_now(known: Course, told: Told) -> bool:
@@ -445,7 +452,9 @@ def _down_ms(known: View, now: Life) -> int:
     """Return when the work began that ``now`` continues; 0 if ``now`` begins new work."""
     was = known.life
     is_step = was.by in _WORKERS and now.by in _WORKERS and not known.serving_ms
-    return (known.down_ms or was.since_ms) if is_step else 0
+    # An agent probes a healthy site rarely, so it may have no good answer from a start that ended long ago.
+    was_up = bool(was.up_ms) and now.since_ms - was.since_ms >= LEAST_START_MS
+    return (known.down_ms or was.since_ms) if is_step and not was_up else 0
 
 
 def _brief(known: View, now: Life) -> int:
