@@ -71,7 +71,7 @@ LAST_WORDS = 1_000
 """Weight of what a service said before it ended: that it has ended says more."""
 OVERDUE_START = 4.0
 """Weight of a start after which users were never served; less than that of a log line that names a cause."""
-NEW_ERROR = 4.0
+NEW_ERROR = 5.0
 """Weight of an error that a service has logged only since the probe gets server errors."""
 UNHEARD = 6_000
 """Weight of a link that lets nothing through."""

@@ -167,9 +167,9 @@ def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
         return ""  # It has started, and fails.
     was_slow = view.worked_ms - (view.down_ms or view.life.since_ms) >= START_OUTAGE_MS
     if was_slow and view.life.state in STARTS and now_ms - view.serving_ms < RECOVERS_MS:
-        return "it has only just finished a slow start"
+        return _FAILS_AFTER_START if view.erring_ms else "it has only just finished a slow start"
     if view.erring_ms and view.is_in_grace(now_ms):
-        return "it has only just started, and has answered with errors since then"
+        return _FAILS_AFTER_START
     state = view.life.state if view.is_in_grace(now_ms) else view.state(now_ms)
     is_nobodys = state is State.RESTARTED and view.life.by is Who.UNKNOWN
     return _WHY_LEFT.get(State.STARTING if is_nobodys else state, "")
@@ -202,6 +202,7 @@ def is_worth_waiting(
 
 
 _SHARED = "most others do not answer either, and may share what is wrong"
+_FAILS_AFTER_START = "it has only just started, and has answered with errors since then"
 _RETRIED = "its orchestrator is starting it again by itself"
 _WHY_LEFT = {
     State.ENDED: "it has done its work",

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from engine.account.making import SURE_PERMILLE
 from engine.agents.left_in_peace import why_it_waits
 from engine.agents.mind import Mind, Now
 from engine.agents.new_errors import new_errors
@@ -11,7 +12,8 @@ from engine.council import Council, IncidentStatus
 from engine.life import Course, follow
 from engine.orchestrators.look import Look
 from engine.projection import Projection
-from engine.telemetry.probe_failures import status_reason
+from engine.projection.check_facts import with_failed_check
+from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import (
     HealthAnswer,
     HealthSeen,
@@ -117,12 +119,29 @@ def test_a_release_that_answers_500_is_the_suspect_and_is_not_restarted(
 
     assert site.statuses == [IncidentStatus.HANDED_OVER]
     assert (site.suspect.service, site.suspect.kind) == (SHOP, FaultKind.ERRORS)
+    assert site.suspect.probability_permille >= SURE_PERMILLE
     assert site.suspect.evidence[0].template == TYPE_ERROR[1]
     assert "starting" not in why_it_waits(site.windows[0], SHOP, site.now_ms)
     state = Projection(site.court.council, site.windows[0]).state(site.now_ms)
     assert "is starting" not in str(state)
     site.run(35, 500, TYPE_ERROR, FRAME)
     assert site.plans == []
+
+
+def test_a_service_that_has_answered_with_errors_is_not_shown_as_refusing_or_slow() -> None:
+    site = Site()
+    window = site.windows[0]
+    site.has_health_check = False
+    site.restart(SHOP)
+    site.run(1, 502)
+    window.add(HealthSeen(site.now_ms, SHOP, HealthAnswer.REFUSED, 1, REFUSED))
+    assert with_failed_check("", window, SHOP, site.now_ms)
+
+    site.run(30, 500, TYPE_ERROR)
+    assert with_failed_check("", window, SHOP, site.now_ms) == ""
+
+    window.add(HealthSeen(site.now_ms, SHOP, HealthAnswer.WELL, 1))
+    assert "errors" in why_it_waits(window, SHOP, site.now_ms)
 
 
 def test_an_error_of_an_earlier_outage_is_not_routine() -> None:
