@@ -146,31 +146,31 @@ class Told(Protocol):
     """What one look at a service told; ``engine.orchestrators.state_words.Look`` is one."""
 
     @property
-    def alive(self) -> bool: ...  # noqa: D102 -- see Look
+    def alive(self) -> bool: ...
     @property
-    def run(self) -> str: ...  # noqa: D102
+    def run(self) -> str: ...
     @property
-    def started_ms(self) -> int: ...  # noqa: D102
+    def started_ms(self) -> int: ...
     @property
-    def ended_ms(self) -> int: ...  # noqa: D102
+    def ended_ms(self) -> int: ...
     @property
-    def release(self) -> str: ...  # noqa: D102
+    def release(self) -> str: ...
     @property
-    def on_purpose(self) -> bool: ...  # noqa: D102
+    def on_purpose(self) -> bool: ...
     @property
-    def phase(self) -> Phase: ...  # noqa: D102
+    def phase(self) -> Phase: ...
     @property
-    def restarts(self) -> int: ...  # noqa: D102
+    def restarts(self) -> int: ...
     @property
-    def last_exit(self) -> str: ...  # noqa: D102
+    def last_exit(self) -> str: ...
     @property
-    def replaced_by(self) -> Who | None: ...  # noqa: D102
+    def replaced_by(self) -> Who | None: ...
     @property
-    def replicas(self) -> int: ...  # noqa: D102
+    def replicas(self) -> int: ...
     @property
-    def made(self) -> str: ...  # noqa: D102
+    def made(self) -> str: ...
     @property
-    def may_take_ms(self) -> int: ...  # noqa: D102
+    def may_take_ms(self) -> int: ...
 
 
 # --- what the orchestrator's word makes of it -----------------------------------------------------
