@@ -1,4 +1,4 @@
-"""The engine: senses, council, consensus, hands, ledger and stream of Incident Commander."""
+"""The Incident Commander engine: detection, consensus, state machine, ledger and remediation."""
 
 from engine.former_names import install
 

@@ -1,7 +1,8 @@
-"""Which addresses of one's own have ever answered well, kept through restarts.
+"""Persistent record of the URLs that have returned a healthy response at least once.
 
-Only what was well can get worse, so that a wrong address opens no incident. Whoever is started while the site is
-down has to know that it was not always so. Of each address only a digest is kept: it may hold a secret.
+Only a URL that was once healthy can open an incident, so a mistyped URL never does. The record
+survives restarts, so a process that starts during an outage knows that the site used to work. URLs
+may contain secrets, so only their digests are stored.
 """
 
 from contextlib import suppress
@@ -19,10 +20,10 @@ _LENGTH = 32
 
 
 class AnsweredBefore:
-    """The addresses that one process has had good answers from; without a file, since it began."""
+    """The URLs from which this process has had a healthy response. In memory only if there is no file."""
 
     def __init__(self, file: Path | None = None) -> None:
-        """Go on with what ``file`` holds; one that cannot be read is begun anew."""
+        """Load the URLs from ``file``. Start empty if the file cannot be read."""
         self._file = file
         try:
             known = text_in(file, MAX_BYTES, "remove it").split() if file is not None else []
@@ -30,13 +31,13 @@ class AnsweredBefore:
             known = []
         self._known = dict.fromkeys(known)
         self._is_kept = True
-        """Whether the file has all of it."""
+        """Whether the file is up to date."""
 
     def __contains__(self, url: str) -> bool:
         return _short(url) in self._known
 
     def add(self, url: str) -> None:
-        """Know that ``url`` has answered well; what a full disk does not take is written with a later answer."""
+        """Record a healthy response from ``url``. A failed write is retried on the next call."""
         if url not in self:
             self._known[_short(url)] = None
             self._is_kept = False

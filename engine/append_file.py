@@ -12,7 +12,7 @@ class AppendFile:
     """A file of records. After any failure, the next ``append`` first repairs what the failure left."""
 
     def __init__(self, path: Path, end: int) -> None:
-        """Open the existing file at ``path``, and cut off what follows its last whole record at ``end``."""
+        """Open the existing file at ``path`` and truncate it to ``end``, the end of its last complete record."""
         self._path = path
         self._descriptor = os.open(path, os.O_WRONLY | os.O_APPEND)
         self._end = end
@@ -37,7 +37,9 @@ class AppendFile:
                 rest = rest[os.write(self._descriptor, rest) :]
             os.fdatasync(self._descriptor)
         except OSError:
-            with suppress(OSError):  # The next append, or the next start, cuts it off.
+            with suppress(
+                OSError
+            ):  # The next append, or the next start, truncates the partial record.
                 self._cut()
             raise
         self._end += len(record)
@@ -53,7 +55,10 @@ class AppendFile:
         self._reopen()
 
     def _reopen(self) -> None:
-        """Follow a replacement, also one that failed after its rename: the old descriptor would lose records."""
+        """Reopen the file if it was replaced, even by a replacement that failed after its rename.
+
+        Records written to the old descriptor would be lost.
+        """
         if not self._may_be_replaced:
             return
         found = self._path.stat()

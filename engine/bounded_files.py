@@ -1,4 +1,4 @@
-"""Files that others may have written, read up to a stated length and no further."""
+"""Reading of untrusted files with a size limit."""
 
 from pathlib import Path
 
@@ -6,20 +6,20 @@ from engine.codec import Malformed
 from engine.text_encoding import encoding_of
 
 STATE_BYTES = 16 << 20
-"""Of a file that our own processes leave for each other: as long as the longest of them may grow."""
+"""Size limit for the state files that our processes share. The largest of them fits."""
 
 
 def in_words(size: int) -> str:
-    """A limit as people write it."""
+    """Format a size in bytes as MiB or KiB."""
     return f"{size >> 20} MiB" if size >= 1 << 20 else f"{size >> 10} KiB"
 
 
 def bytes_in(path: Path, most: int, remedy: str) -> bytes:
-    """All of a file of up to ``most`` bytes; of a longer one no more than these is read.
+    """Read a file of at most ``most`` bytes. Reading stops just past that limit.
 
     Raises:
-        OSError: it cannot be read.
-        Malformed: it is longer; names the file, the limit and the ``remedy``.
+        OSError: The file cannot be read.
+        Malformed: The file is too large. The message gives the file, the limit and ``remedy``.
     """
     with path.open("rb") as file:
         data = file.read(most + 1)
@@ -29,11 +29,11 @@ def bytes_in(path: Path, most: int, remedy: str) -> bytes:
 
 
 def text_in(path: Path, most: int, remedy: str) -> str:
-    """The same of a file of Unicode text, in whichever of its encodings and line ends an editor has saved it.
+    """Read a text file of at most ``most`` bytes, in any Unicode encoding, and normalize line endings.
 
     Raises:
-        OSError: it cannot be read.
-        Malformed: it is longer, or no such text; names the file and the remedy.
+        OSError: The file cannot be read.
+        Malformed: The file is too large or not Unicode text. The message gives the file and the fix.
     """
     data = bytes_in(path, most, remedy)
     try:

@@ -1,7 +1,8 @@
-"""JSON that others wrote: counted before anything is made of it, so that few bytes cannot become much (pure).
+"""Decoding of untrusted JSON with limits on the number of values and on nesting. No I/O.
 
-Bytes alone bound nothing: an empty list has two of them, and takes sixty in memory. Whoever reads from a
-network says how many values it expects, far above what real senders need.
+A limit on bytes does not bound memory: an empty list is two bytes of JSON and sixty in memory.
+Values are therefore counted before decoding. Each network reader sets a limit far above what real
+senders need.
 """
 
 import gc
@@ -18,11 +19,11 @@ __all__ = ["MOST_DEPTH", "TooMuch", "check", "read", "uncollected"]
 T = TypeVar("T")
 
 MOST_DEPTH = 64
-"""Lists and objects within each other; what people and their programs send has a dozen."""
+"""Maximum nesting of arrays and objects. Real documents have about a dozen levels."""
 
 
 class TooMuch(Malformed):
-    """More than its reader takes, whether or not it is well-formed; says the limit."""
+    """The input exceeds a limit, whether or not it is valid JSON. The message gives the limit."""
 
 
 _OTHER_SIGNS = bytes(set(range(256)) - set(b'[]{},"'))
@@ -30,10 +31,10 @@ _BRACKETS = bytes.maketrans(b"{}", b"[]")
 
 
 def check(data: bytes, most_values: int, most_depth: int = MOST_DEPTH) -> None:
-    """Refuse what holds too much; whether it is JSON at all is not asked.
+    """Reject ``data`` if it exceeds the limits. The JSON syntax is not checked.
 
     Raises:
-        TooMuch: more values than ``most_values``, or nested deeper than ``most_depth``.
+        TooMuch: There are more than ``most_values`` values, or more than ``most_depth`` levels.
     """
     begun = data.count(b"[") + data.count(b"{")
     if begun <= most_depth and begun + data.count(b",") <= most_values:
@@ -42,7 +43,7 @@ def check(data: bytes, most_values: int, most_depth: int = MOST_DEPTH) -> None:
     values = signs.count(b",") + signs.count(b"[") + signs.count(b"{")
     if values > most_values:
         raise TooMuch(f"{values:,} values are over the limit of {most_values:,}")
-    # Of a pair of brackets the inner ones go first: each round takes one level off.
+    # Each round removes the innermost pairs of brackets, which is one level of nesting.
     brackets = signs.translate(_BRACKETS, b",")
     for _ in range(most_depth):
         brackets = brackets.replace(b"[]", b"")
@@ -53,19 +54,20 @@ def check(data: bytes, most_values: int, most_depth: int = MOST_DEPTH) -> None:
 
 
 def _signs(data: bytes) -> bytes:
-    """The commas and brackets of ``data`` that stand in no string."""
+    """Return the commas and brackets of ``data`` that are outside strings."""
     if b"\\" in data:
         data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
-    # Two quotes side by side begin and end one string, or end one and begin the next: nothing is between.
+    # Two adjacent quotes have no comma or bracket between them, so the pair can be dropped.
     signs = data.translate(None, _OTHER_SIGNS).replace(b'""', b"")
     return b"".join(signs.split(b'"')[::2]) if b'"' in signs else signs
 
 
 @contextmanager
 def uncollected() -> Generator[None]:
-    """Make very many values without having Python look through them for cycles, again and again meanwhile.
+    """Disable the garbage collector while many objects are created.
 
-    What is decoded holds none. It takes half the time so, and grows no faster than its input.
+    Decoded values contain no cycles. Without collection, decoding takes half the time and scales
+    linearly with the input.
     """
     was_enabled = gc.isenabled()
     gc.disable()
@@ -77,11 +79,11 @@ def uncollected() -> Generator[None]:
 
 
 def read(data: bytes | str, kind: type[T], most_values: int, most_depth: int = MOST_DEPTH) -> T:
-    """The value of type ``kind`` in ``data``.
+    """Decode ``data`` as a value of type ``kind``.
 
     Raises:
-        TooMuch: it has more values than ``most_values``, or is nested deeper than ``most_depth``.
-        Malformed: it is no JSON, or has another shape.
+        TooMuch: There are more than ``most_values`` values, or more than ``most_depth`` levels.
+        Malformed: The data is not JSON or does not match ``kind``.
     """
     if isinstance(data, str):
         data = data.encode(errors="replace")

@@ -1,18 +1,18 @@
-"""Time as a value: the one protocol through which shells learn the time, and its real clock."""
+"""The clock protocol through which I/O code reads the time, and its system implementation."""
 
 import time
 from typing import Protocol
 
 
 class Clock(Protocol):
-    """What a shell may ask about time. Cores take the answer as an argument."""
+    """A source of time for I/O code. Pure code takes the time as an argument instead."""
 
     def monotonic_ns(self) -> int:
-        """Nanoseconds since an arbitrary start; the same for all processes of one machine."""
+        """Return nanoseconds since an arbitrary origin that all processes on a machine share."""
         ...
 
     def unix_ms(self) -> int:
-        """Milliseconds since 1970-01-01 UTC, as the wall clock has it."""
+        """Return the wall-clock time in Unix milliseconds."""
         ...
 
 
@@ -20,9 +20,9 @@ class SystemClock:
     """The machine's clocks (CLOCK_MONOTONIC is shared by all processes on Linux)."""
 
     def monotonic_ns(self) -> int:
-        """Nanoseconds of CLOCK_MONOTONIC."""
+        """Return CLOCK_MONOTONIC in nanoseconds."""
         return time.monotonic_ns()
 
     def unix_ms(self) -> int:
-        """Milliseconds of CLOCK_REALTIME."""
+        """Return CLOCK_REALTIME in milliseconds."""
         return time.time_ns() // 1_000_000

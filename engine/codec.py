@@ -1,7 +1,6 @@
-"""The one canonical encoding: MessagePack through msgspec, and SHA-256 digests over it.
+"""Canonical encoding (MessagePack through msgspec) and SHA-256 digests.
 
-A struct has exactly one encoding: decoding something and encoding it again must give the same
-bytes, and ``decode`` refuses what does not.
+A struct has exactly one valid encoding. ``decode`` rejects input that does not encode back to the same bytes.
 """
 
 import hashlib
@@ -16,28 +15,28 @@ from engine.vocabulary import Digest, Signed
 T = TypeVar("T")
 
 MAX_FRAME_BYTES = 1 << 20
-"""Nothing longer is decoded at all."""
+"""Larger input is rejected without decoding."""
 
 _length_of = struct.Struct(">Q").pack
 _encoder = msgspec.msgpack.Encoder(order="deterministic")
 _readers: dict[Any, Callable[[bytes], Any]] = {}
 
 NO_DIGEST = Digest(bytes(32))
-"""Stands where a digest is asked for and there is nothing to digest."""
+"""All-zero placeholder for an absent digest."""
 
 
 class Malformed(ValueError):
-    """Bytes that are not the canonical encoding of what was expected."""
+    """The input is invalid, for example bytes that are not the canonical encoding of the expected type."""
 
 
 encode: Callable[[Any], bytes] = _encoder.encode
-"""The canonical bytes of any msgspec value."""
+"""Return the canonical encoding of any msgspec value."""
 
 
 def reader_of(kind: type[T]) -> Callable[[bytes], T]:
-    """A function that does what ``decode`` does for ``kind``, quicker: for what comes by thousands.
+    """Return a faster equivalent of ``decode`` for one type, for use in hot paths.
 
-    ``kind`` may be a union of structs, told apart by their tags.
+    ``kind`` may be a union of tagged structs.
     """
     decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
     from_bytes, to_bytes = decoder.decode, _encoder.encode
@@ -58,9 +57,10 @@ def reader_of(kind: type[T]) -> Callable[[bytes], T]:
 
 
 def opener_of(kind: type[T]) -> Callable[[bytes], T]:
-    """A function that reads the ``kind`` inside an encoded ``Signed``, the signature not checked.
+    """Return a function that decodes the ``kind`` inside an encoded ``Signed``, without verifying it.
 
-    It is as strict as ``reader_of`` about both, and quicker than one after the other.
+    It is as strict as ``reader_of`` about both envelope and payload, and faster than decoding them
+    separately.
     """
     read_signed = msgspec.msgpack.Decoder(Signed).decode
     decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
@@ -75,8 +75,8 @@ def opener_of(kind: type[T]) -> Callable[[bytes], T]:
             value = from_bytes(payload)
         except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
             raise Malformed(str(error)) from None
-        # Of all encodings of two byte strings the canonical one is the shortest, and none is shorter
-        # than the payload and 69 bytes.
+        # The canonical envelope is the shortest one, and no envelope adds fewer than 69 bytes, so
+        # checking its length is enough.
         around = len(data) - len(payload)
         if (around != 69 and around != _around(payload)) or to_bytes(value) != payload:
             raise Malformed(f"not the canonical encoding of a signed {name}")
@@ -86,26 +86,26 @@ def opener_of(kind: type[T]) -> Callable[[bytes], T]:
 
 
 def _around(payload: bytes) -> int:
-    """How many bytes stand around ``payload`` in a canonical ``Signed``."""
+    """Return the number of bytes that a canonical ``Signed`` adds around ``payload``."""
     size = len(payload)
     return 69 if size < 1 << 8 else 70 if size < 1 << 16 else 72
 
 
 def parts_of(signed: bytes) -> tuple[bytes, bytes]:
-    """The payload and the signature in an encoded ``Signed`` that was read before.
+    """Return the payload and the signature of an encoded ``Signed`` that was already validated.
 
-    Its encoding is canonical and its signature 64 bytes long, so both are where they have to be.
+    The encoding is canonical and the signature has 64 bytes, so both offsets follow from the length.
     """
-    size = len(signed)  # The longer the payload, the longer what says how long it is.
+    size = len(signed)  # A longer payload has a longer length prefix.
     start = 3 if size < 69 + (1 << 8) else 4 if size < 70 + (1 << 16) else 6
     return signed[start:-66], signed[-64:]
 
 
 def decode(data: bytes, kind: type[T]) -> T:
-    """The value of type ``kind`` whose canonical encoding is ``data``.
+    """Decode ``data``, which must be the canonical encoding of a value of type ``kind``.
 
     Raises:
-        Malformed: too long, not MessagePack, of another shape, or not canonical.
+        Malformed: The data is too long, not MessagePack, of another type, or not canonical.
     """
     read = _readers.get(kind)
     if read is None:
@@ -115,14 +115,14 @@ def decode(data: bytes, kind: type[T]) -> T:
 
 
 def digest_of(domain: str, *parts: bytes) -> Digest:
-    """SHA-256 over a domain and length-prefixed parts, so that no two meanings share a digest."""
+    """Return the SHA-256 of a domain and length-prefixed parts, so that different uses never collide."""
     return digester_of(domain)(*parts)
 
 
 def digester_of(domain: str, *first: bytes) -> Callable[..., Digest]:
-    """A function that digests ``domain``, the parts ``first`` and what it is given, like ``digest_of``.
+    """Return a version of ``digest_of`` with ``domain`` and the parts ``first`` already applied.
 
-    What all its digests begin with is hashed once.
+    The common prefix is hashed only once.
     """
     begun = hashlib.sha256()
     for part in (domain.encode(), *first):

@@ -1,11 +1,13 @@
-"""How a container ended, by its exit code (pure)."""
+"""Interpretation of container exit codes. No I/O."""
 
 SIGNALS_FROM = 128
 OUT_OF_MEMORY = 137
-"""Signal 9: what the kernel sends when memory runs out. Whoever ended otherwise ended for another reason, though a
-child of his may have been killed."""
+"""Exit code for SIGKILL, which the kernel sends when memory runs out.
+
+A container with any other code exited for another reason, even if one of its child processes was killed.
+"""
 
 
 def in_words(code: int) -> str:
-    """An exit code of a container, which counts signals from 128 on."""
+    """Format an exit code as ``code N``, or as ``signal N`` if it is above 128."""
     return f"signal {code - SIGNALS_FROM}" if code > SIGNALS_FROM else f"code {code}"

@@ -1,6 +1,6 @@
-"""Files of a run: replaced as a whole, so that a reader sees the old one or the new one.
+"""Atomic file replacement, so that a reader sees either the old or the new content.
 
-Also SQLite files that prove nothing and that nothing depends on: a damaged one is begun anew.
+This module also opens disposable SQLite files, which are recreated if they are corrupt.
 """
 
 import os
@@ -13,30 +13,33 @@ from contextlib import contextmanager
 from pathlib import Path
 
 PRIVATE = 0o600
-"""The mode of a file for its owner's eyes only."""
+"""File mode that gives access to the owner only."""
 NEW = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
-"""Opens a file that nobody has made yet; Windows would write each byte 10 as two."""
+"""Flags that create a new file in binary mode. Without it, Windows would expand each newline byte."""
 FULL_BYTES = 32 << 20
-"""A disk with less room counts as full: agents vote on nothing, since what they sign has to be on it first,
-and what they have begun still fits."""
+"""A disk with less free space counts as full.
+
+Agents then stop voting, because a vote must be on disk before it is sent. The margin lets work in
+progress finish.
+"""
 
 
 def replace_file(
     path: Path, data: bytes | str | Iterable[bytes], *, mode: int = 0o666, durable: bool = False
 ) -> None:
-    """Replacement of the file at ``path``; of several writers at once, the last one wins whole.
+    """Atomically replace the file at ``path``. With concurrent writers, the last one wins.
 
-    What root writes into somebody else's folder belongs to him.
+    A file that root writes into another user's directory is given to that user.
 
     Args:
-        path: in an existing folder; the file itself may be new.
-        data: what it holds then; text as UTF-8.
-        mode: its permissions from the first byte on, less what the umask takes away.
-        durable: whether file and name are on the disk when this returns.
+        path: The file, which need not exist. Its directory must exist.
+        data: The new content. Text is encoded as UTF-8.
+        mode: The permissions, which apply from creation and are reduced by the umask.
+        durable: Whether to sync the file and its directory before returning.
     """
     if isinstance(data, str):
         data = data.encode()
-    # Each writer has a scratch file of its own, also where two machines share the folder.
+    # Each writer uses its own temporary file, even if two machines share the directory.
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     descriptor = os.open(scratch, NEW, mode)
     try:
@@ -60,7 +63,7 @@ def replace_file(
 
 
 def open_to_group(socket: Path) -> None:
-    """Have ``socket`` open to its owner alone, and to the group that its folder is shared with."""
+    """Restrict ``socket`` to its owner, plus the directory's group if that group has write access."""
     folder = socket.parent.stat()
     shared = bool(folder.st_mode & stat.S_IWGRP)
     if shared:
@@ -69,7 +72,7 @@ def open_to_group(socket: Path) -> None:
 
 
 def sync_names(folder: Path) -> None:
-    """Have on the disk which files and folders ``folder`` holds."""
+    """Sync the entries of the directory ``folder`` to disk."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)
@@ -79,9 +82,9 @@ def sync_names(folder: Path) -> None:
 
 @contextmanager
 def whole_folder(path: Path) -> Generator[Path]:
-    """A scratch folder that becomes ``path`` when all went well, and goes when it did not.
+    """Yield a temporary directory that is renamed to ``path`` on success and removed on failure.
 
-    For one writer at a time: what an earlier one left behind is removed.
+    Only one writer may use it at a time, because leftovers of an earlier writer are removed.
     """
     scratch = path.with_name(f".{path.name}.part")
     shutil.rmtree(scratch, ignore_errors=True)
@@ -94,7 +97,7 @@ def whole_folder(path: Path) -> Generator[Path]:
 
 
 def open_or_begin(path: Path, schema: str) -> sqlite3.Connection:
-    """A connection to the SQLite file at ``path``, in autocommit; an unusable file is replaced."""
+    """Open the SQLite file at ``path`` in autocommit mode. Recreate the file if it is unusable."""
     connection = sqlite3.connect(path, isolation_level=None)
     try:
         _prepare(connection, schema)
@@ -104,9 +107,9 @@ def open_or_begin(path: Path, schema: str) -> sqlite3.Connection:
 
 
 def begin_anew(connection: sqlite3.Connection, path: Path, schema: str) -> sqlite3.Connection:
-    """An empty SQLite file in the place of the one that ``connection`` is open on."""
+    """Close ``connection``, replace its SQLite file with an empty one and return a new connection."""
     connection.close()
-    # With the log that goes with it: SQLite would replay an old one into the new file.
+    # Delete the WAL too, or SQLite would replay it into the new file.
     for suffix in ("", "-wal", "-shm"):
         path.with_name(path.name + suffix).unlink(missing_ok=True)
     fresh = sqlite3.connect(path, isolation_level=None)

@@ -1,8 +1,8 @@
-"""The fleet where the settings file holds it itself, by the names that people give their services (pure).
+"""Parsing of a fleet that is defined inline in the settings file, with the user's own service names.
 
-A ``[[service]]`` there says all about one service: beside what a manifest has of it, where it can be
-looked at (``health``, ``log``), what restarts it (``resource``), what can be turned (``dial``) and whom it asks
-(``calls``).
+A ``[[service]]`` table fully describes one service. In addition to the manifest fields, it has the
+service's telemetry (``health``, ``log``), what runs it (``resource``), its runtime parameters
+(``dial``) and its dependencies (``calls``).
 """
 
 import hashlib
@@ -38,7 +38,7 @@ __all__ = [
 ]
 
 FLEET = ("name", "earns_trust", "objective", "service", "call")
-"""What a manifest has, and a settings file may have instead of naming one."""
+"""The manifest keys that a settings file may contain instead of referring to a manifest file."""
 SUBJECT = "customers"
 PROMISED_MS = 1_000
 OBJECTIVE = {
@@ -47,15 +47,15 @@ OBJECTIVE = {
     "latency_ms": PROMISED_MS,
     "hold_ms": 5_000,
 }
-"""What is promised where nobody says: 99 of 100 answers are good, and take a second at most."""
+"""The default SLO: 99 % of requests succeed within one second."""
 Tables = dict[str, Any]
 
 
 def internal_name(written: str) -> str:
-    """What a service called ``written`` is called inside: in incident keys, files and on the wire.
+    """Return the normalized service name that is used in incident keys, files and messages.
 
-    ``OrderService`` is ``order-service``. A name without a Latin letter or digit gets one that is
-    always the same.
+    ``OrderService`` becomes ``order-service``. A name without any Latin letter or digit gets a
+    stable generated name.
     """
     if re.match(_PATTERN, written):
         return written
@@ -64,12 +64,12 @@ def internal_name(written: str) -> str:
 
 
 def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Tables]:
-    """The fleet that ``found``, a whole settings file, holds; and the settings without it.
+    """Split the parsed settings ``found`` into the inline fleet and the remaining settings.
 
-    None where the file names a manifest instead.
+    The fleet is None if the settings refer to a manifest file instead.
 
     Raises:
-        Malformed: both, neither, or something in it is wrong.
+        Malformed: The settings have both an inline fleet and a manifest file, neither, or an invalid fleet.
     """
     here = [key for key in FLEET if key in found]
     if "fleet" in found:
@@ -101,7 +101,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
 
 
 def _with_dials(service: str, row: Tables) -> object:
-    """What runs a service, with what else its owner lets be turned there."""
+    """Remove a service's resource and runtime parameters from ``row``, and return them as one table."""
     resource, dials = row.pop("resource", None), row.pop("dial", None)
     if dials is None:
         return resource
@@ -114,7 +114,7 @@ def _with_dials(service: str, row: Tables) -> object:
 
 
 def _calls_of(caller: str, callees: object) -> list[Tables]:
-    """``[NAME]``, or ``{ NAME = HOW }`` where it says how each call is known."""
+    """Convert ``calls`` to call tables. It is ``[NAME]``, or ``{ NAME = HOW }`` with how each was found."""
     if isinstance(callees, dict):
         return [{"caller": caller, "callee": it, "known_by": how} for it, how in callees.items()]
     if not isinstance(callees, list):
@@ -123,19 +123,19 @@ def _calls_of(caller: str, callees: object) -> list[Tables]:
 
 
 class Spellings(ServiceNames):
-    """The services of a fleet by any spelling of their names and aliases."""
+    """Finds a fleet's services by any spelling of their names and aliases."""
 
     def __init__(self, services: Iterable[tuple[str, Iterable[str]]]) -> None:
-        """Know each of ``services`` by its name, and by whatever else it is called."""
+        """Index ``services``, given as (name, aliases) pairs."""
         known = {name: tuple(aliases) for name, aliases in services}
         super().__init__(known, known.items())
 
 
 def read_fleet(path: Path) -> Manifest:
-    """The manifest in a file of its own, also where its names are as people write them.
+    """Read a manifest file, normalizing any names that are not in the internal form.
 
     Raises:
-        Malformed: the file is missing or wrong; names the file, the place and the remedy.
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     found: Tables = {}
     with suppress(OSError, Malformed):
@@ -180,7 +180,7 @@ def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str)
 
 
 def _named(row: Tables) -> Tables:
-    """``row`` with the name that is used inside, and what its owner calls it as an alias."""
+    """Return ``row`` with its name normalized, and the original spelling added as an alias."""
     written, aliases = row["name"], _list(row, "aliases")
     name = internal_name(written)
     if written != name and written not in aliases:
@@ -193,7 +193,7 @@ def _internal(name: object) -> object:
 
 
 def _put(rest: Tables, table: str, service: str, value: object) -> None:
-    """Have ``value`` stand in ``[table]``, as if it had been written there."""
+    """Add ``value`` to ``[table]`` under the key ``service``, as if the user had written it there."""
     if value is None:
         return
     there = _table(table, rest.get(table, {}))
@@ -219,7 +219,7 @@ def _table(place: str, value: object) -> Tables:
 
 
 def manifest_text(manifest: Manifest) -> str:
-    """``manifest`` as TOML that ``read_manifest`` reads back as the same value."""
+    """Return ``manifest`` as TOML that ``read_manifest`` reads back as the same value."""
     found: Tables = msgspec.to_builtins(manifest)
     lines = _pairs(
         {key: it for key, it in found.items() if not isinstance(it, dict | list | tuple)}
@@ -240,10 +240,10 @@ def _key(name: str) -> str:
 
 
 def toml(value: object) -> str:
-    """A text, a number, or a list or a table of them, as it stands in one line of TOML."""
+    """Format a string, number, list or table as an inline TOML value."""
     if isinstance(value, Mapping):
         return f"{{ {', '.join(f'{_key(key)} = {toml(it)}' for key, it in value.items())} }}"
     if isinstance(value, list | tuple):
         return f"[{', '.join(map(toml, value))}]"
-    # As in JSON, but for one character that TOML wants to be escaped.
+    # The syntax is that of JSON, except that TOML requires DEL to be escaped.
     return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

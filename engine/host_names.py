@@ -1,8 +1,8 @@
-"""Whose a host is by its DNS name: one of the fleet's own, or a stranger's (pure).
+"""Classification of DNS names as internal to the fleet or external. No I/O.
 
-``orders.shop.svc.cluster.local`` is called after a service. So is ``api.stripe.com``, but after one of somebody
-else's: whoever took the first label alone would blame his own ``api`` for it. A name is the fleet's own where
-the public DNS cannot have it, or below a domain in which services of the fleet are known to answer.
+In ``orders.shop.svc.cluster.local`` the first label is a fleet service. In ``api.stripe.com`` it is
+not, and matching on that label alone would blame the fleet's own ``api``. A name is internal if it
+cannot exist in public DNS, or if it is in a domain that the fleet's services are known to use.
 """
 
 from collections.abc import Container
@@ -10,11 +10,12 @@ from collections.abc import Container
 __all__ = ["domain_of", "host_in", "is_address", "own_label"]
 
 MOST_CHARACTERS = 253
-"""Of a host's name (RFC 1035)."""
+"""Maximum length of a host name (RFC 1035)."""
 _PRIVATE = frozenset(["svc", "internal"])
-"""Labels, wherever they stand, of names that only the inside resolves: Kubernetes', clouds' and companies'."""
+"""Labels that mark a name as internal at any position, as in Kubernetes, cloud and corporate DNS."""
 _PRIVATE_ENDS = frozenset(
-    # RFC 6761, 6762 and 8375; ICANN's list of names that it will never give away; Consul, Nomad, Docker.
+    # From RFC 6761, 6762 and 8375, ICANN's list of names that it will never delegate, and Consul,
+    # Nomad and Docker.
     [
         *("local", "localhost", "localdomain", "test", "arpa", "lan", "home"),
         *("corp", "mail", "intranet", "private", "consul", "docker", "cluster", "nomad"),
@@ -22,32 +23,32 @@ _PRIVATE_ENDS = frozenset(
 )
 _REGISTRIES = frozenset(["com", "net", "org", "edu", "gov", "mil", "int", "info", "biz", "example"])
 _RATHER = frozenset(["qa", "ci", "db", "go", "js", "py", "rb"])
-"""Two letters that are a namespace or the end of a file's name rather than a country."""
+"""Two-letter labels that are more likely a namespace or a file extension than a country code."""
 _SHARED = frozenset(["co", "com", "net", "org", "gov", "edu", "ac", "or", "ne", "go"])
-"""Before a country's letters they are no company's domain: ``co.uk``."""
+"""Second-level labels that are public suffixes before a country code, as in ``co.uk``."""
 _CUSTOMERS = (
     *(".rds.amazonaws.com", ".cache.amazonaws.com", ".docdb.amazonaws.com"),
     *(".database.azure.com", ".database.windows.net", ".cache.windows.net", ".mongodb.net"),
     ".ts.net",
 )
-"""Domains in which a customer's stores and machines are called as he likes, and only he asks them."""
+"""Domains of managed services in which the customer names the hosts and is their only user."""
 
 
 def is_address(host: str) -> bool:
-    """Whether ``host`` is an IP address, and so nobody's name."""
+    """Check whether ``host`` is an IP address rather than a name."""
     first, _, rest = host.partition(".")
     return ":" in host or (first.isdigit() and rest[:1].isdigit())
 
 
 def host_in(url: str) -> str:
-    """The host in ``url``, without a password, port or path."""
+    """Return the host in ``url``, without credentials, port or path."""
     return url.partition("://")[2].partition("/")[0].rpartition("@")[2].partition(":")[0]
 
 
 def own_label(host: str, domains: Container[str] = ()) -> str:
-    """The first label of ``host``, by which the fleet calls one of its own; empty where it is a stranger's.
+    """Return the first label of ``host`` if the host is internal, or else an empty string.
 
-    ``domains`` are those in which services of the fleet answer.
+    ``domains`` are the domains that the fleet's services are known to use.
     """
     first, _, rest = host.removesuffix(".").partition(".")
     if not rest:
@@ -63,10 +64,10 @@ def _is_own(first: str, rest: str, domains: Container[str]) -> bool:
     if last in _PRIVATE_ENDS or not _PRIVATE.isdisjoint(labels):
         return True
     if "_" in rest:
-        return True  # Docker's ``orders.shop_default``.
+        return True  # A Docker network name, as in ``orders.shop_default``.
     is_short = len(labels) == 1 or first.startswith(f"{labels[0]}-")
     if is_short and not _is_registry(last):
-        # A service and its namespace; a pod behind its service: ``orders-0.orders.shop``.
+        # A service with its namespace, or a pod behind its service, as in ``orders-0.orders.shop``.
         return True
     if f".{rest}".endswith(_CUSTOMERS):
         return True
@@ -74,13 +75,13 @@ def _is_own(first: str, rest: str, domains: Container[str]) -> bool:
 
 
 def _is_registry(label: str) -> bool:
-    """Whether companies register their names right below ``label``, as in ``stripe.com`` and ``fly.io``."""
+    """Check whether ``label`` is a public top-level domain, as in ``stripe.com`` or ``fly.io``."""
     is_country = len(label) == 2 and label.isascii() and label.isalpha() and label not in _RATHER
     return is_country or label in _REGISTRIES
 
 
 def domain_of(host: str) -> str:
-    """The domain in which ``host`` stands, or itself where anybody may have a name beside it."""
+    """Return the parent domain of ``host``, or ``host`` itself if the parent is a public suffix."""
     labels = host.removesuffix(".").lower().split(".")
     if len(labels) < 2 or is_address(host):
         return ""

@@ -1,7 +1,7 @@
-"""What one process makes of the records that it gets: observations for its window, and more (pure).
+"""Conversion of raw telemetry records into observations for one process. No I/O.
 
-Names are matched to the manifest here, calls are counted, replicas added up, and log lines become
-templates. What came through the relay is marked as such.
+It matches service names to the manifest, counts calls, sums metrics over replicas and turns log
+lines into templates. Records that came through the relay are marked as relayed.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -28,27 +28,27 @@ if TYPE_CHECKING:
 __all__ = ["Ears", "Ingest", "Limited", "Sinks"]
 
 MAX_STRANGERS = 256
-"""Names of strangers that are told of; the engine's log is no place for all of a cluster."""
+"""Maximum number of unknown service names to log, so that a large cluster does not flood the log."""
 AHEAD_S = 5.0
-"""By so much clocks may differ."""
+"""How far in the future a record's timestamp may be."""
 
 log = structlog.get_logger()
 
 
 class Sinks(msgspec.Struct, frozen=True):
-    """Who is told what was heard."""
+    """The callbacks that receive ingested telemetry."""
 
     see: Callable[[Observation], None]
     keep: Callable[[Sequence[Point | LogRecord | Span], int], None] | None = None
-    """Gets the metrics and spans as they came, and the Unix milliseconds."""
+    """Receives all metrics and spans for storage, with the current time in Unix milliseconds."""
     remember: Callable[[Point | Span], None] | None = None
-    """Gets those of the fleet's services, for diagnosis."""
+    """Receives the metrics and spans of the fleet's services, for diagnosis."""
     on_line: LineSink | None = None
     """Gets the text of each log line. Only the engine sets this."""
 
 
 def _by(now_s: float, record: Record) -> Record:
-    """``record``, no later than now: a clock that is ahead would make the past of all that others tell."""
+    """Move a record from the future to ``now_s``. It would make all other senders' data look stale."""
     if isinstance(record, Point) and not record.t <= now_s + AHEAD_S:
         return msgspec.structs.replace(record, t=now_s)
     if isinstance(record, Span) and not record.end_s <= now_s + AHEAD_S:
@@ -57,7 +57,7 @@ def _by(now_s: float, record: Record) -> Record:
 
 
 def _only_behind(manifest: Manifest) -> "dict[str, ServiceName]":
-    """By service, the one that it asks, where that is the only one: so its words are known in another's log."""
+    """Map each service with exactly one HTTP dependency to it, to attribute that one's errors in its log."""
     asked: dict[str, set[ServiceName]] = {}
     for call in manifest.call:
         if call.protocol == "http":
@@ -66,7 +66,7 @@ def _only_behind(manifest: Manifest) -> "dict[str, ServiceName]":
 
 
 class Ingest:
-    """Turns records into what windows, tapes and diagnosis take."""
+    """Converts telemetry records into the input for sliding windows, the telemetry buffer and diagnosis."""
 
     def __init__(
         self,
@@ -74,17 +74,17 @@ class Ingest:
         manifest: Manifest | None,
         ears: Sinks,
     ) -> None:
-        """``bounds`` says, by service and metric, what must not be used up.
+        """Set up ingestion. ``bounds`` gives the resource limits by service and metric.
 
-        With a ``manifest``, services are known by any spelling of their names, and the calls between
-        them are counted.
+        With a ``manifest``, any spelling of a service's name is recognized, and calls between
+        services are counted.
         """
         self._see, self._keep, self._remember = ears.see, ears.keep, ears.remember
         self._on_line = ears.on_line
         self._services = [it.name for it in manifest.service] if manifest is not None else []
         known = [(it.name, it.aliases) for it in manifest.service] if manifest is not None else []
         self.names = ServiceNames(self._services, known)
-        """The fleet's; empty without a manifest."""
+        """Matcher for the fleet's service names. Empty without a manifest."""
         self._calls = CallMeter(manifest, self.names) if manifest is not None else None
         self._calls_relayed = RelayedCalls()
         self._replicas = ReplicaSums()
@@ -93,20 +93,20 @@ class Ingest:
         self._handed_on, self._handed_on_relayed = HandedOn(behind), HandedOn(behind)
         callers = [call.caller for call in manifest.call] if manifest is not None else []
         self._speakers = ServiceNames(dict.fromkeys([*self._services, *callers]), known)
-        """Services, and those outside that call them."""
+        """Matcher for the services and their external callers."""
         self._strangers: set[str] = set()
-        """Names that telemetry gave and the manifest does not know."""
+        """Service names that appeared in telemetry but are not in the manifest."""
         limits = {
             (self.names.match(service) or service, metric): bound
             for (service, metric), bound in bounds.items()
         }
         self._levels, self._levels_relayed = Levels(limits), Levels(limits)
         self._templates: dict[tuple[str, bool], TemplateCounter] = {}
-        """By service, and whether its lines were relayed."""
+        """Log template counters, keyed by service and by whether the lines were relayed."""
 
     @property
     def lost(self) -> dict[str, tuple[int, str]]:
-        """How much was too much so far, by where, and why."""
+        """The number of records dropped at each stage because of a limit, with the reason."""
         found = {"replicas": (self._replicas.dropped, "more series than can be added up")}
         if self._calls is not None:
             found["calls"] = (self._calls.dropped, "more spans and samples than can be counted")
@@ -114,11 +114,11 @@ class Ingest:
 
     @property
     def limits_met(self) -> frozenset[tuple[str, str]]:
-        """The limits, by service and metric, of which something was heard."""
+        """The (service, metric) pairs with a resource limit for which data has arrived."""
         return self._levels.met | self._levels_relayed.met
 
     def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
-        """Hand on what ``records`` say, and those ``relayed``: to who sees, keeps and remembers."""
+        """Process the direct ``records`` and the ``relayed`` ones, and pass the results to the sinks."""
         unknown: set[str] = set()
         own = [self._named(record, self._handed_on, unknown) for record in records]
         copied = [self._named(record, self._handed_on_relayed, unknown) for record in relayed]
@@ -133,10 +133,10 @@ class Ingest:
         summed = self._replicas.summed([it for it in timely if isinstance(it, Point)])
         spans = [it for it in timely if isinstance(it, Span)]
         if self._keep is not None:
-            # Of log lines only their templates are kept, with what ``see`` sees.
+            # Log lines are stored only as templates, which go through ``see``.
             self._keep([*summed, *spans], now_ms)
         if self._remember is not None:
-            # Diagnosis joins spans in the order of their ends.
+            # Diagnosis joins spans in the order of their end times.
             spans.sort(key=lambda span: span.end_s)
             told: list[Point | Span] = [*summed, *spans]
             for each in told:
@@ -144,7 +144,7 @@ class Ingest:
                     self._remember(each)
 
     def _count_calls(self, own: Sequence[Record], copied: Sequence[Record], now_ms: int) -> None:
-        """Tell of the links, by the senders' own clocks: the meter learns how late each is."""
+        """Emit call statistics for each link. The meter gets the senders' timestamps and learns their lag."""
         copies = [it for it in copied if isinstance(it, Point | Span)]
         self._calls_relayed.note(copies, now_ms)
         if copies:
@@ -160,7 +160,7 @@ class Ingest:
                 self._see(Relayed(now_ms, reading.caller, reading.callee))
 
     def _named(self, record: Record, handed_on: HandedOn, unknown: set[str]) -> Record:
-        """``record`` with its service as the manifest spells it; else that is added to the ``unknown``."""
+        """Return ``record`` with the manifest's spelling of its service, or add the name to ``unknown``."""
         name = self.names.match(record.service)
         if name is None:
             unknown.add(record.service)
@@ -170,7 +170,7 @@ class Ingest:
         return record if name == record.service else msgspec.structs.replace(record, service=name)
 
     def _tell_strangers(self, unknown: set[str]) -> None:
-        """Say once of each name that it is no service here: its telemetry shows nowhere else."""
+        """Log each unknown service name once, because its telemetry is not shown anywhere else."""
         if not self._services:
             return
         named = {name for name in unknown - self._strangers if self._speakers.match(name) is None}
@@ -182,10 +182,10 @@ class Ingest:
     def observations(
         self, records: Sequence[Record], now_ms: int, *, relayed: bool = False
     ) -> list[Observation]:
-        """What a window makes of ``records``: alerts, log lines as templates, levels as shares."""
+        """Convert ``records`` to observations: alerts, log templates and resource usage as fractions."""
         found: list[Observation] = []
         levels: dict[tuple[int, str, SignalKind], float] = {}
-        """Once for each time, when all series of that time have been heard."""
+        """One level per timestamp, emitted after all series of that timestamp were processed."""
         limited = self._levels_relayed if relayed else self._levels
         for record in records:
             if isinstance(record, Alert):

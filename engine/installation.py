@@ -5,7 +5,7 @@ from pathlib import Path
 __all__ = ["INSTALLED", "NAME", "PACKAGE"]
 
 INSTALLED = (Path(__file__).resolve().parents[1] / "__init__.py").exists()
-"""Whether this is a wheel's copy: only there the whole tree is a package."""
+"""Whether this copy was installed from a wheel. Only then is the whole tree one package."""
 PACKAGE = "incident-commander"
-"""By this name it is installed, and then called."""
+"""The name of the package and of its installed command."""
 NAME = PACKAGE if INSTALLED else "main.py"

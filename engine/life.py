@@ -1,8 +1,8 @@
-"""The life of a service's process: what it is going through, and who brought it there (pure).
+"""The lifecycle of a service's process: its state, and who initiated that state. No I/O.
 
-An orchestrator says what it does with a process, and each of its words moves the machine (``follow``). Whether
-the process also answers is seen by whoever asks it (``heard``, ``answered``): the first good answer ends a start.
-So what somebody else stops, restarts or deploys can be told from what breaks, whatever runs it.
+Each orchestrator report advances the lifecycle (``follow``). An observer combines it with its own
+health checks (``heard``, ``answered``), and the first healthy response ends a start. This
+distinguishes manual stops, restarts and deployments from failures, for any orchestrator.
 """
 
 from enum import StrEnum
@@ -34,78 +34,83 @@ __all__ = [
 ]
 
 UNKNOWN_START_MS = 120_000
-"""So long a start may take where none was ever watched; Java and databases need a minute on a busy machine."""
+"""Time allowed for a start if none was observed yet. Java and databases need a minute on a busy machine."""
 LEAST_START_MS = 30_000
-"""And so long at least where all were quicker: a new release may unpack or migrate first."""
+"""Minimum time allowed for a start, even if all were faster. A new release may unpack or migrate first."""
 SLOWER_TIMES = 2
-"""By how much a start may outlast the longest that was watched."""
+"""Factor by which a start may exceed the longest observed start."""
 MIN_RESTART_GRACE_MS = 60_000
 """A process that a person or a deployment started is not restarted sooner, however fast earlier starts were."""
 START_OUTAGE_MS = 25_000
 """Requests may fail this long during a start, unless the service is known to start more slowly."""
 STOP_OUTAGE_MS = 20_000
-"""Requests may fail this long after somebody stopped a service: the stop may be the first half of a restart."""
+"""Requests may fail this long after a manual stop, which may be the first half of a restart."""
 ERRORS_OUTAGE_MS = 3_000
 """A service that has started may answer with errors this long, while it opens its connections."""
 MAX_FIRST_START_MS = 35_000
-"""The most that one observed start adds to the usual start: it may have been an outage."""
+"""Maximum by which one observed start may raise the usual start time, since it may have been an outage."""
 MAX_DEPLOYMENT_MS = 1_800_000
-"""A container that has waited longer for its start belongs to a deployment that was given up."""
+"""A container that has waited longer than this to start belongs to an abandoned deployment."""
 WATCHED_MS = 5_000
-"""Who hears of a run later than this after it began does not know how long its start took. Whoever is never asked
-a health question within the same time counts as started once its orchestrator calls it up."""
+"""A start's duration is measured only if the process instance was first seen within this time.
+
+A service without a health check counts as started after the same time, once its orchestrator
+reports it as up.
+"""
 MOST_BRIEF = 2
-"""So many runs on end may be somebody's work although they are short and nobody knows who starts them, or never serve;
-after more it does not live."""
+"""Maximum consecutive process instances that are short-lived or never serve and still count as manual work.
+
+After more than this, the service is considered to be failing.
+"""
 SAME_RUN_MS = 500
-"""By how much the start of one run may differ between two looks at it."""
+"""How much the start time of one process instance may differ between two polls."""
 CLEAN = "code 0"
-"""How a run ends that had nothing more to do."""
+"""The exit status of a process that finished successfully."""
 NOT_YET = "it has not run yet"
-"""What stands there instead of work that has still to be done for the first time."""
+"""The exit status that is shown for a job that has never run."""
 ON_DEMAND = "idle until it is needed"
-"""The exit of a service that its orchestrator starts again at the next request."""
+"""The exit status of a service that its orchestrator starts on the next request."""
 
 
 class State(StrEnum):
-    """What a process is going through."""
+    """The lifecycle state of a service's process."""
 
     STARTING = "starting"
-    """For the first time, or because its orchestrator has started it again."""
+    """Starting for the first time, or restarted automatically by the orchestrator."""
     RESTARTED = "restarted"
-    """By a person or a deployment, and not yet serving."""
+    """Restarted by a person or a deployment, and not serving yet."""
     MENDED = "restarted by the swarm"
-    """The same by us."""
+    """Restarted by the swarm, and not serving yet."""
     SERVING = "serving"
     ENDED = "ended well"
-    """It has done its work, as its orchestrator expects."""
+    """Finished its work, as the orchestrator expects."""
     QUIT = "not running"
-    """It ended well, too, by itself; but others need it, so it was to stay."""
+    """Exited cleanly on its own, although other services need it to keep running."""
     STOPPED = "stopped on purpose"
     DEAD = "dead"
 
 
 STARTS = frozenset({State.STARTING, State.RESTARTED, State.MENDED})
 WANTED_GONE = frozenset({State.ENDED, State.STOPPED})
-"""Whoever is there no more and is not missed."""
+"""The states in which the process is intentionally not running."""
 
 
 class Phase(StrEnum):
-    """What an orchestrator has under way with a process; ``NONE`` while it just runs, or is given up."""
+    """What the orchestrator is doing with a process. ``NONE`` if it is simply running or was given up."""
 
     NONE = ""
     STARTING = "starting"
-    """It is started, and not called up yet."""
+    """The process was started but is not reported as up yet."""
     STOPPING = "stopping"
-    """Somebody wants it to end."""
+    """A stop was requested."""
     RETRYING = "retrying"
-    """It has ended, and will be started again by itself."""
+    """The process exited and will be restarted automatically."""
     ENDED = "ended"
-    """It has ended as was expected of it."""
+    """The process exited as expected."""
 
 
 class Hold(StrEnum):
-    """Work in progress that forbids every action on a service; the value is the reason, for people."""
+    """Work in progress that blocks all actions on a service. The value is the reason shown to users."""
 
     NONE = ""
     DEPLOYMENT = "a deployment is in progress"
@@ -113,37 +118,37 @@ class Hold(StrEnum):
 
 
 class Event(msgspec.Struct, frozen=True):
-    """Something that happened to a service."""
+    """A lifecycle event of a service, such as a crash, restart or release."""
 
     service: str
     what: What
     by: Who
     at_ms: int
-    """Unix milliseconds, as the orchestrator recorded it; else when it was seen."""
+    """Unix milliseconds as recorded by the orchestrator, or else when the event was observed."""
 
 
 class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What a process is going through, by its orchestrator's word alone: that says nothing of ``SERVING``."""
+    """A process's lifecycle according to its orchestrator alone, which cannot determine ``SERVING``."""
 
     state: State
     since_ms: int
-    """Unix milliseconds. Of a start it is when the run began; 0 where nobody knows."""
+    """When the state began, in Unix milliseconds, or 0 if unknown. For a start, the process's start time."""
     by: Who = Who.UNKNOWN
     again: bool = False
-    """Whether its orchestrator starts it again by itself after it broke: dead, it will; starting, it has."""
+    """Whether the orchestrator restarts the process after a crash: it will if dead, and has if starting."""
     up_ms: int = 0
-    """Since when its orchestrator calls it up; 0 while it does not."""
+    """Since when the orchestrator reports the process as up, or 0 if it does not."""
     may_take_ms: int = 0
-    """How long its orchestrator lets this start take; 0 where it does not say."""
+    """The orchestrator's timeout for this start, or 0 if it reports none."""
     ordered_ms: int = 0
-    """When somebody wanted this start, where its run began later; else 0."""
+    """When this start was requested, if the process began later. Otherwise 0."""
     hold: Hold = Hold.NONE
     is_unconfirmed: bool = False
     """Whether the orchestrator is late with its answer, so that this state may be out of date."""
 
 
 class Told(Protocol):
-    """What one look at a service told; ``engine.orchestrators.state_words.Look`` is one."""
+    """One orchestrator reading of a service, such as ``engine.orchestrators.state_words.Look``."""
 
     @property
     def alive(self) -> bool: ...
@@ -173,11 +178,11 @@ class Told(Protocol):
     def may_take_ms(self) -> int: ...
 
 
-# --- what the orchestrator's word makes of it -----------------------------------------------------
+# --- lifecycle from orchestrator reports ----------------------------------------------------------
 
 
 class Course(msgspec.Struct, frozen=True):
-    """What is known of one service from look to look."""
+    """The state of one service that is carried from one poll to the next."""
 
     life: Life
     run: str
@@ -190,7 +195,10 @@ class Course(msgspec.Struct, frozen=True):
 def follow(
     service: str, known: Course | None, told: Told, now_ms: int, *, ours: bool = False
 ) -> tuple[Course, tuple[Event, ...]]:
-    """What is known after one more look, and what has happened since the last; ``ours`` while the swarm acts on it."""
+    """Apply the reading ``told``, and return the new state and the events since the previous poll.
+
+    Set ``ours`` while the swarm is acting on the service.
+    """
     life = _life(known, told, now_ms, ours=ours)
     release = told.release or (known.release if known is not None else "")
     course = Course(life, told.run, release, told.restarts, told.replicas, told.made)
@@ -210,7 +218,7 @@ def _life(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
     else:
         state, by = State.DEAD, Who.UNKNOWN
     if ours:
-        state, by = State.MENDED, Who.SWARM  # It is gone because we are about to start it anew.
+        state, by = State.MENDED, Who.SWARM  # It is down because the swarm is restarting it.
     again = state is State.DEAD and told.phase is Phase.RETRYING
     same = before is not None and before.state is state
     since_ms = before.since_ms if before is not None and same else told.ended_ms or now_ms
@@ -218,7 +226,7 @@ def _life(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
 
 
 def _running(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
-    """The life of a run that is there, or on its way."""
+    """Return the lifecycle of a process instance that is running or starting."""
     life = _begun(known, told, now_ms, ours=ours)
     return msgspec.structs.replace(life, may_take_ms=told.may_take_ms)
 
@@ -226,8 +234,8 @@ def _running(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Li
 def _begun(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
     up_ms = now_ms if told.phase is Phase.NONE else 0
     if known is None:
-        # Who looks for the first time does not know what was before: it may have been there for ever. What is not
-        # there yet gets its time from now on.
+        # On the first poll the history is unknown, and the process may be very old. A process that
+        # is not running yet gets its start allowance from now.
         since_ms = told.started_ms or (0 if told.alive else now_ms)
         return Life(State.STARTING, since_ms, up_ms=up_ms)
     before = known.life
@@ -241,12 +249,12 @@ def _begun(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life
             before, since_ms=since_ms, up_ms=up_ms, ordered_ms=ordered_ms
         )
     if is_same and known.run and before.state is State.STOPPED:
-        return Life(State.STARTING, told.started_ms, up_ms=up_ms)  # It was left alone after all.
+        return Life(State.STARTING, told.started_ms, up_ms=up_ms)  # The stop did not happen.
     since_ms = told.started_ms or now_ms
     if ours:
         return Life(State.MENDED, since_ms, Who.SWARM, up_ms=up_ms)
     if before.state is State.ENDED and not _differ(known.release, told.release):
-        # A timer's, or whoever runs it again and again: nobody works on it.
+        # A timer or a similar scheduler started it, so this is not manual work.
         return Life(State.STARTING, since_ms, Who.ORCHESTRATOR, up_ms=up_ms)
     if _by_itself(known, told):
         broke = told.last_exit != CLEAN
@@ -264,20 +272,20 @@ def _is_scaled_down(known: Course, told: Told) -> bool:
 
 
 def _is_named_now(known: Course, told: Told) -> bool:
-    """Whether a start was told of before there was anything to name, and now there is."""
+    """Check whether a start that was reported without a process instance ID now has one."""
     return known.life.state in STARTS and not known.run and bool(told.run) and not told.restarts
 
 
 def _differ(before: str, now: str) -> bool:
-    """Whether both are told, and are not the same."""
+    """Check whether both values are known and differ."""
     return bool(before and now) and before != now
 
 
 def _by_itself(known: Course, told: Told) -> bool:
-    """Whether the run before ended without anybody's order, and the orchestrator started this one."""
+    """Check whether the orchestrator restarted the service automatically after it exited."""
     if told.replaced_by is not None:
         return told.replaced_by is Who.ORCHESTRATOR
-    # It counts what it starts by itself; whatever else is started was somebody's wish.
+    # The orchestrator counts only its automatic restarts. Any other start was requested.
     return told.restarts > known.restarts or known.life.again
 
 
@@ -304,7 +312,9 @@ def _events(
             tell(What.CONFIGURED, life.by, life.since_ms)
         elif life.by is Who.UNKNOWN or (before.state, life.by) == (State.ENDED, Who.ORCHESTRATOR):
             tell(What.STARTED, Who.UNKNOWN, life.since_ms)
-        elif told.alive or not told.run:  # Between two runs there is nothing to wait for.
+        elif (
+            told.alive or not told.run
+        ):  # Between two process instances there is no restart to report.
             tell(What.RESTARTED, life.by, life.since_ms)
     if known.replicas and now.replicas and known.replicas != now.replicas:
         tell(What.SCALED, Who.SWARM if ours else Who.UNKNOWN, now_ms)
@@ -314,29 +324,33 @@ def _events(
 _TOLD_AS = {State.ENDED: What.ENDED, State.STOPPED: What.STOPPED, State.DEAD: What.CRASHED}
 
 
-# --- what is seen of it by whoever asks whether it is well ----------------------------------------
+# --- lifecycle combined with an observer's health checks ------------------------------------------
 
 
 class View(msgspec.Struct, frozen=True):
-    """A life as one observer knows it, by its orchestrator's word and by health answers of his own."""
+    """One observer's view of a lifecycle, from orchestrator reports and its own health checks."""
 
     life: Life
     met_ms: int
-    """When he heard of this state first."""
+    """When the observer first saw this state."""
     serving_ms: int = 0
-    """Since when this run serves, as far as he sees; 0 before."""
+    """Since when this process instance has been seen serving, or 0 if it has not."""
     longest_ms: int = 0
-    """The longest start that he has watched from its beginning; 0 for none."""
+    """The longest start that was observed from its beginning, or 0 if there was none."""
     worked_ms: int = 0
-    """When somebody's work on it was under way last: until then its callers may suffer from that."""
+    """When manual work on the service was last in progress. Until then it may explain callers' failures."""
     brief: int = 0
-    """How many runs on end were short and started by nobody knows whom, or after they had broken, or never served."""
+    """Number of consecutive process instances that did not last.
+
+    It counts those that never served, and short-lived ones that were started by an unknown party or
+    after a crash.
+    """
     usual_ms: int = 0
-    """How long a start usually takes; 0 where none was observed."""
+    """How long a start usually takes, or 0 if none was observed."""
     down_ms: int = 0
-    """When the stop or start began that led to this state, with no good answer in between; 0 for none."""
+    """When the unbroken series of stops and starts that led to this state began, or 0 if there is none."""
     erring_ms: int = 0
-    """When this process first answered with an error of its own, which shows that it has started; 0 before."""
+    """When this process first returned an error of its own, which shows that it has started. 0 until then."""
 
     @property
     def outage_from_ms(self) -> int:
@@ -361,7 +375,7 @@ class View(msgspec.Struct, frozen=True):
 
     @property
     def may_take_ms(self) -> int:
-        """How long a start of this service may take."""
+        """The time allowed for a start of this service."""
         if self.life.may_take_ms:
             return self.life.may_take_ms
         if not self.longest_ms:
@@ -370,23 +384,23 @@ class View(msgspec.Struct, frozen=True):
 
     @property
     def judged_from_ms(self) -> int:
-        """When a start has had its time, if no good answer ends it before."""
+        """When the start's allowance ends, unless a healthy response ends the start earlier."""
         return self.life.since_ms + self.may_take_ms
 
     def is_starting(self, now_ms: int) -> bool:
-        """Whether it may still need time until it serves."""
+        """Check whether the service is starting, not serving yet, and still within its start allowance."""
         is_young = now_ms < self.judged_from_ms
         return self.life.state in STARTS and not self.serving_ms and is_young
 
     def is_coming(self, now_ms: int) -> bool:
-        """Whether it is on its way, and not because it broke: whoever runs again after a good end is, too."""
+        """Check whether the service is starting for a reason other than a crash."""
         return self.is_starting(now_ms) and not self.life.again
 
     def is_worked_on(self, now_ms: int) -> bool:
-        """Whether it is not there, or not yet, because somebody wants it so.
+        """Check whether the service is down or starting because of a deliberate stop, restart or deployment.
 
-        Whoever is stopped and stays so is his owner's matter; what others suffer from it is not for ever. And
-        nobody wants a service to end again and again, however well it does.
+        A stopped service explains other services' failures only for a limited time. A service that
+        keeps exiting does not count as deliberate, even if it exits cleanly.
         """
         if self.life.state is State.STOPPED:
             return now_ms - self.life.since_ms < UNKNOWN_START_MS
@@ -394,21 +408,22 @@ class View(msgspec.Struct, frozen=True):
         return self.is_coming(now_ms) and is_wanted
 
     def is_excused(self, now_ms: int) -> bool:
-        """Whether nobody misses its process.
+        """Check whether it is expected that the service's process is not reported as up.
 
-        Its orchestrator may call it up later than it answers: it has its time until then.
+        An orchestrator may report a process as up later than it starts to respond, so the whole
+        start allowance applies.
         """
         is_young = now_ms < self.judged_from_ms and not self.life.again
         return self.life.state in WANTED_GONE or (self.life.state in STARTS and is_young)
 
     def state(self, now_ms: int) -> State:
-        """What it is going through now."""
+        """Return the state at ``now_ms``. A start that is over counts as ``SERVING``."""
         is_over = self.life.state in STARTS and not self.is_starting(now_ms)
         return State.SERVING if is_over else self.life.state
 
 
 def heard(known: View | None, life: Life, at_ms: int, *, is_asked: bool) -> View:
-    """What is known after one more word of the orchestrator; ``is_asked`` where health questions are put to it."""
+    """Return the view after another orchestrator report. ``is_asked`` means the service has a health check."""
     if known is not None and _is_same(known.life, life):
         view = msgspec.structs.replace(known, life=life)
     elif known is not None:
@@ -424,9 +439,9 @@ def heard(known: View | None, life: Life, at_ms: int, *, is_asked: bool) -> View
 
 
 def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -> View:
-    """What is known after a good answer to a question that was put at ``asked_ms``.
+    """Return the view after a healthy response to a request that was sent at ``asked_ms``.
 
-    ``is_timed`` says whether a start that ends with it was followed closely enough to know how long it took.
+    ``is_timed`` means that the start was polled often enough to measure its duration.
     """
     life = known.life
     if life.state not in STARTS or known.serving_ms or asked_ms < life.since_ms:
@@ -442,14 +457,14 @@ def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -
 
 
 def failed_request(known: View, asked_ms: int, at_ms: int) -> View:
-    """Return what is known after the service itself answered a request of ``asked_ms`` with an error."""
+    """Return the view after the service itself returned an error for a request sent at ``asked_ms``."""
     if known.life.state not in STARTS or known.serving_ms or asked_ms < known.life.since_ms:
         return known
     return msgspec.structs.replace(known, erring_ms=known.erring_ms or at_ms)
 
 
 def _down_ms(known: View, now: Life) -> int:
-    """Return when the work began that ``now`` continues; 0 if ``now`` begins new work."""
+    """Return when the manual work that ``now`` continues began, or 0 if ``now`` starts new work."""
     was = known.life
     is_step = was.by in _WORKERS and now.by in _WORKERS and not known.serving_ms
     # An agent probes a healthy site rarely, so it may have no good answer from a start that ended long ago.
@@ -458,16 +473,16 @@ def _down_ms(known: View, now: Life) -> int:
 
 
 def _brief(known: View, now: Life) -> int:
-    """How many runs there were on end that did not live, once ``now`` follows on what is known."""
+    """Return the number of consecutive process instances that did not last, after the transition to ``now``."""
     was = known.life
     ran_ms = now.since_ms - was.since_ms if was.state in STARTS else 0
     if now.by in _WORKERS and not known.serving_ms and ran_ms >= LEAST_START_MS:
-        return known.brief + 1  # It was given its time, in vain.
+        return known.brief + 1  # It had time to start but never served.
     if now.state is State.STOPPED or ran_ms >= UNKNOWN_START_MS:
         return 0
     if now.state not in STARTS:
         return known.brief
-    # Whoever has a timer, or a watchman of his own, looks like a person who starts it.
+    # A restart by a timer or a separate watchdog looks like a manual start.
     if now.by is Who.UNKNOWN or (was.state is State.DEAD and now.by is Who.PERSON):
         return known.brief + 1
     return known.brief if was.state is State.STOPPED else 0
@@ -477,6 +492,6 @@ _WORKERS = frozenset({Who.PERSON, Who.DEPLOYMENT})
 
 
 def _is_same(before: Life, now: Life) -> bool:
-    """Whether two words are about the same start, or the same end."""
+    """Check whether two reports describe the same start or the same exit."""
     alike = before.state is now.state or {before.state, now.state} <= STARTS
     return alike and abs(now.since_ms - before.since_ms) <= SAME_RUN_MS

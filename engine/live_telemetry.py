@@ -1,9 +1,9 @@
-"""All that one process hears of a fleet that is not a rehearsal's: its settings, put to work (a shell).
+"""Runs all telemetry sources that the settings define, for one process that monitors a real fleet.
 
-Every agent has sources of its own, as it has eyes of its own: what asks, asks at a moment of its own,
-and what listens has a port of its own. Most senders know one address only: there the engine copies what
-comes to all agents, which mark it as relayed. Whatever comes in goes through a bounded intake, becomes
-observations, and ends in the window and perhaps on a tape.
+Each agent has its own sources: it polls on its own schedule and listens on its own port. Most
+senders support only one address, so the engine copies what arrives there to all agents, which mark
+it as relayed. All records pass through a bounded queue and become observations for the sliding
+window and, optionally, the telemetry buffer.
 """
 
 import asyncio
@@ -53,19 +53,19 @@ if TYPE_CHECKING:
 
 DRAIN_EVERY_S = 0.25
 MOST_AT_ONCE = 2_500
-"""Records of one intake that are looked at before anything else may have its turn: a tenth of a second."""
+"""Maximum records that are taken from one queue before other tasks run: about 0.1 s of work."""
 MOST_RECORDS_A_SECOND = 8_000
-"""That the engine reads and copies in the long run; five agents and it decode each of them."""
+"""Sustained rate at which the engine reads and relays records. It and five agents decode each one."""
 BURST_S = 5
 NO_SUCH_METRIC = "no gauge of this name has come; see metric in [[limit]]"
 DOOR_AGAIN_S = 5.0
-"""After so long a port is tried again that somebody else had."""
+"""Delay before retrying a port that another process is using."""
 
 log = structlog.get_logger()
 
 
 class Sources:
-    """Everything that one process listens to and asks."""
+    """All telemetry listeners and pollers of one process."""
 
     def __init__(
         self,
@@ -85,31 +85,31 @@ class Sources:
         answered: Path | None = None,
         on_line: LineSink | None = None,
     ) -> None:
-        """``process`` names who listens; its ``place`` among all tells ports and moments apart.
+        """Set up the sources of the process named ``process``. Its index ``place`` sets its port and phase.
 
-        The engine copies what senders bring to so many agents (``relays_to``). ``register`` is told what
-        comes of each source. The services that ``in_question`` names are asked more often how they are;
-        whose turn it is goes by the number of ``agents``, that of the settings without it. Which of them have
-        ever been well is kept in the file ``answered``.
+        The engine relays incoming telemetry to ``relays_to`` agents. ``register`` records the
+        status of each source. Services that ``in_question`` returns get more frequent health
+        checks. The checks rotate among ``agents`` agents, by default the number in the settings.
+        The file ``answered`` records which URLs were ever healthy.
 
-        With a ``manifest``, services are known by any spelling of their names, and the calls
-        between them are counted; ``remember`` is given what their spans and metrics say.
+        With a ``manifest``, any spelling of a service's name is recognized, and calls between
+        services are counted. ``remember`` receives the services' spans and metrics.
         """
         self.intake = Intake()
-        """What this process fetched itself."""
+        """The queue of records that this process fetched itself."""
         self.register = register or SourceRegister()
         self._sent, self._relayed = Intake(), Intake()
-        """What was sent to its own port, and to that of all."""
+        """The queues of records sent to this process's own port and relayed from the shared port."""
         self._sent_with_shared_token = Intake()
         """Records sent to this agent's own port with the token that every application has."""
         self._numbers = ProcessNumbers()
         self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
-        """Of which the settings name a metric: it knows better than the process."""
+        """The levels for which the settings name a metric, which takes precedence over process statistics."""
         self._drained = asyncio.Event()
         self._relay: Relay | None = None
         self._budget = Budget(MOST_RECORDS_A_SECOND, BURST_S * MOST_RECORDS_A_SECOND)
         self._lost: dict[str, int] = {}
-        """What was counted as lost at the last look, by where."""
+        """The dropped-record counts at the previous check, by stage."""
         self._direct, self._direct_with_shared_token = SentDirectly(), SentDirectly()
         self._relays_to = relays_to
         self._settings = settings
@@ -153,11 +153,11 @@ class Sources:
         self._logs = FollowedLogs(sources.logs, self.register)
 
     async def run(self) -> None:
-        """Listen and ask until cancelled.
+        """Listen and poll until cancelled.
 
         Raises:
-            Malformed: a door would show its token to a network, or a token file is wrong.
-            OSError: a port is taken.
+            Malformed: An ingest endpoint would expose its token to the network, or a token file is invalid.
+            OSError: A port cannot be bound.
         """
         settings = self._settings
         async with asyncio.TaskGroup() as tasks:
@@ -183,7 +183,7 @@ class Sources:
                 tasks.create_task(status.run())
 
     def _ask_in_turn(self, tasks: asyncio.TaskGroup, phase_ms: int) -> None:
-        """Ask what users ask, and the services how they are."""
+        """Start the synthetic probe and the health checks."""
         settings, questions = self._settings, list[Question]()
         page = ""
         if settings.promise is not None and self._entry:
@@ -197,7 +197,7 @@ class Sources:
             questions += promise.questions()
             if not page:
                 tasks.create_task(promise.run())
-        # The page that users ask tells how they are, and not who is to blame.
+        # The probe's URL measures user impact and does not identify a faulty service.
         urls = {service: url for service, url in settings.health.items() if url != page}
         health = HealthQuestions(
             *(urls, self._see, self._clock, phase_ms, self.register, settings.host, self._answered)
@@ -209,11 +209,11 @@ class Sources:
             tasks.create_task(in_turn.run())
 
     async def _listen(self) -> None:
-        """Open the doors: that of all senders, which the engine has, and one of this process's own.
+        """Open the ingest endpoints: the shared one in the engine, and this process's own.
 
-        Where processes have machines of their own nobody can copy to them: each has its port alone.
+        If the processes run on separate machines, there is no relay and each has only its own port.
         """
-        # What OpenTelemetry's messages take is a tenth of a small process: only for those who hear them.
+        # Import lazily: OpenTelemetry's message types take a tenth of a small process's memory.
         from engine.telemetry.adapters.listener import open_doors
         from engine.telemetry.relay import Relay, relayed
 
@@ -262,7 +262,7 @@ class Sources:
         )
 
     async def _take_copy(self, sent: "SentRequest") -> None:
-        """Take what the relay brings; while too much waits here, it waits there, or is shed."""
+        """Accept a request from the relay. While the queue is full, the relay buffers or drops further ones."""
         from engine.telemetry.adapters.sent_request import TurnedAway, read
 
         try:
@@ -275,7 +275,7 @@ class Sources:
             await self._drained.wait()
 
     def _watch_aws(self, tasks: asyncio.TaskGroup) -> None:
-        # boto3 takes half a second to import: only for those who need it.
+        # Import lazily: boto3 takes half a second to import.
         from engine.aws.clients import client
         from engine.telemetry.adapters.aws_status import ANSWERS_WITHIN_S, AwsStatus
         from engine.telemetry.adapters.cloudwatch_source import CloudWatch
@@ -294,7 +294,7 @@ class Sources:
             tasks.create_task(status.run())
 
     def _see_status(self, seen: Observation) -> None:
-        """Hand on what runs on this machine, and look at its processes."""
+        """Pass on the status of the local services, and collect the statistics of their processes."""
         self._see(seen)
         if not isinstance(seen, StatusSeen) or self._paths.apart is not None:
             return
@@ -328,7 +328,7 @@ class Sources:
             self._budget.adapt(late_s)
 
     def _tell_losses(self, now_ms: int) -> None:
-        """Enter in the register what was too much behind the doors, and which limits are watched."""
+        """Record in the source register the drops after ingestion, and which limits have received data."""
         for limit in self._limits.keys() & self._hearing.limits_met:
             self._limits.pop(limit).spoke(now_ms)
         copies = self._relay.dropped if self._relay is not None else {}
@@ -346,16 +346,16 @@ class Sources:
                 self.register.add("logs").drop(now_ms, len(batch.records), "too much was waiting")
 
     def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
-        """Hand on what ``records`` say, and those ``relayed``: to who sees, keeps and remembers."""
+        """Process the direct ``records`` and the ``relayed`` ones, and pass the results to the sinks."""
         self._hearing.hear(records, now_ms, relayed)
 
     def observations(self, records: Sequence[Record], now_ms: int) -> list[Observation]:
-        """What a window makes of ``records``: alerts, log lines as templates, levels as shares."""
+        """Convert ``records`` to observations: alerts, log templates and resource usage as fractions."""
         return self._hearing.observations(records, now_ms)
 
 
 async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], port: int) -> None:
-    """Have a door open; while somebody else has its port, all else is seen as before."""
+    """Keep an ingest endpoint open. While its port is in use, retry without affecting other sources."""
     is_told = False
     while True:
         try:

@@ -1,7 +1,7 @@
-"""Which logs a process follows: those that the settings name, and those of what runs the services.
+"""Selection of the logs to follow: those in the settings, and those of the services' resources.
 
-A service that is bound to a unit of systemd, a container, or a Deployment has its log read without a
-setting of its own.
+The log of a service that is bound to a systemd unit, a container or a Deployment is read without
+further configuration.
 """
 
 import os
@@ -32,7 +32,7 @@ __all__ = ["LogSources"]
 
 
 class LogSources:
-    """The logs to follow, and the commands that have to run for them."""
+    """The logs to follow, and the commands that must run to read them."""
 
     def __init__(
         self,
@@ -41,18 +41,18 @@ class LogSources:
         actuator: Path | None = None,
         speaks: Callable[[str], str] | None = None,
     ) -> None:
-        """What is behind rights is read by the ``actuator`` at this socket; by ourselves without one.
+        """Select the logs. Privileged ones are read through the ``actuator`` socket if one is given.
 
-        ``speaks`` names the run of a service that has most to say, where somebody knows.
+        ``speaks`` returns which process instance of a service has the most relevant log, if that is known.
         """
         self._actuator = actuator
         self.behind_rights: dict[str, Argv] = {}
-        """Logs of containers by name: whoever may read them may also change them."""
+        """Commands for container logs, by name. They are privileged: reading access also allows changes."""
         self.logs: list[FollowedLog] = []
         self.commands: list[CommandLog] = []
         self._clock = clock
         self._units: dict[bool, dict[str, str]] = {False: {}, True: {}}
-        """By whether they are the user's own, units with their services."""
+        """The service of each systemd unit, grouped by whether it is a user unit."""
         self._levels = {_whole(it.unit): it.level for it in settings.log if it.unit}
         by_file: dict[str, list[LogFile]] = {}
         for log in settings.log:
@@ -63,7 +63,8 @@ class LogSources:
         for logs in by_file.values():
             self._follow_file(logs, [it.path for it in settings.log if it.path])
         named = {log.service for log in settings.log}
-        # A unit that has a file of its own complains to the journal all the same when it cannot start.
+        # Follow the journal even for a unit with a log file, because start failures appear only
+        # there.
         journalled = {log.service for log in settings.log if not log.path}
         for service, binding in settings.resources.items():
             if isinstance(binding, Systemd) and service not in journalled:
@@ -76,7 +77,7 @@ class LogSources:
             self._follow_units(units, user=user)
 
     def _follow_file(self, logs: list[LogFile], all_paths: list[str]) -> None:
-        """One file is read once, whoever writes it: what workers say together is one fault, not one of each."""
+        """Follow a shared file only once, so that an error in it counts as one fault, not one per service."""
         log, writers = logs[0], tuple(dict.fromkeys(it.service for it in logs))
         level = next((it.level for it in logs if it.level), "")
         tail = tail_of(log.path, all_paths)
@@ -125,5 +126,5 @@ class LogSources:
 
 
 def _whole(unit: str) -> str:
-    """``orders`` as journald calls it."""
+    """Return the full unit name that journald uses, such as ``orders.service`` for ``orders``."""
     return unit if "." in unit else f"{unit}.service"

@@ -1,4 +1,4 @@
-"""Names in the telemetry that people have said are no service of theirs: what is not asked again."""
+"""The list of service names in telemetry that the user chose to ignore and is not asked about again."""
 
 from engine.bounded_files import text_in
 from engine.codec import Malformed
@@ -12,7 +12,7 @@ MAX_BYTES = 512 << 10
 
 
 def other_names(paths: RunPaths) -> tuple[str, ...]:
-    """Those of the run at ``paths``, the oldest first; none where the file cannot be read."""
+    """Return the ignored names, oldest first, or none if the file cannot be read."""
     try:
         text = text_in(paths.other_names, MAX_BYTES, "remove lines")
     except (OSError, Malformed):
@@ -21,6 +21,6 @@ def other_names(paths: RunPaths) -> tuple[str, ...]:
 
 
 def add_other_name(paths: RunPaths, name: str) -> None:
-    """Have ``name`` no longer asked about in the run at ``paths``; the oldest is forgotten when there are too many."""
+    """Add ``name`` to the ignored names. If there are too many, the oldest is dropped."""
     names = dict.fromkeys([*other_names(paths), name])
     replace_file(paths.other_names, "".join(f"{it}\n" for it in [*names][-MAX_NAMES:]))

@@ -1,4 +1,4 @@
-"""Seams: what the engine asks of the world, each with more than one real implementation."""
+"""The engine's interfaces to the outside world. Each has more than one real implementation."""
 
 from collections.abc import Callable, Sequence
 from typing import Protocol
@@ -8,28 +8,28 @@ import msgspec
 from engine.vocabulary import Entry, Generation, OutcomeKind, Repair
 
 Handler = Callable[[str, bytes], None]
-"""Called with the subject and the payload of one message; returns at once, so it bounds what it keeps."""
+"""Callback for one message's subject and payload. It must return at once and bound its own queue."""
 
 
 class Bus(Protocol):
-    """Carries bytes between processes; trusted for nothing, least of all for delivery.
+    """An untrusted message transport between processes, with no delivery guarantee.
 
-    In memory for tests and simulation (``engine.bus.memory``), NATS otherwise
-    (``engine.bus.nats``). Subjects are dot-separated words; ``*`` in a subscription stands for
-    one word.
+    Tests and simulations use ``engine.bus.memory``, and everything else uses NATS
+    (``engine.bus.nats``). Subjects are dot-separated tokens. In a subscription, ``*`` matches one
+    token.
     """
 
     async def publish(self, subject: str, payload: bytes) -> None:
-        """Send ``payload`` to whoever subscribes to ``subject`` now; lost when nobody does."""
+        """Send ``payload`` to the current subscribers of ``subject``. Without any, it is lost."""
         ...
 
     async def subscribe(self, subject: str, handler: Handler) -> None:
-        """Call ``handler`` for each message, in order, as it comes."""
+        """Call ``handler`` for each message on ``subject``, in order of arrival."""
         ...
 
     @property
     def dropped(self) -> int:
-        """Messages dropped so far because too many waited to be carried."""
+        """Number of messages dropped because a queue was full."""
         ...
 
     async def close(self) -> None:
@@ -40,33 +40,34 @@ class Bus(Protocol):
 class EntryStore(Protocol):
     """A ledger of ordered batches, appended in sequence.
 
-    What was appended outlives the process, but is only sure to outlive the machine after ``sync``.
+    Appended entries survive a process crash. They are guaranteed to survive a power failure only
+    after ``sync``.
     """
 
     def append(self, entries: Sequence[Entry], received_ns: int) -> None:
-        """Add the next entries, all or none of them.
+        """Append the next entries atomically.
 
         Raises:
-            ValueError: they are not the next ones in sequence.
+            ValueError: The entries are not next in sequence.
         """
         ...
 
     def sync(self) -> None:
-        """Have everything that was appended on the disk."""
+        """Flush all appended entries to disk."""
         ...
 
     def read(self, first: int, limit: int) -> Sequence[Entry]:
-        """Up to ``limit`` entries from sequence number ``first`` on."""
+        """Return up to ``limit`` entries, starting at sequence number ``first``."""
         ...
 
     @property
     def head(self) -> tuple[int, bytes]:
-        """Sequence number and chain digest of the last entry; ``(0, genesis)`` when empty."""
+        """Sequence number and chain digest of the last entry, or ``(0, genesis)`` if the ledger is empty."""
         ...
 
 
 class ActionKey(msgspec.Struct, frozen=True):
-    """Names one step of one certified plan for ever: an action is carried out once per key."""
+    """The idempotency key of one step of a certified plan. An action is executed once per key."""
 
     certificate: bytes
     step: int
@@ -74,32 +75,32 @@ class ActionKey(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What an executor knows of one action."""
+    """An executor's result for one action."""
 
     outcome: OutcomeKind
     generation: Generation | None = None
-    """The run that is live now."""
+    """The process instance that is now running."""
     reason: str = ""
-    """One of a few fixed phrases, for people; never parsed."""
+    """One of a few fixed explanations for users. It is never parsed."""
 
 
 class Executor(Protocol):
-    """The hands: the only thing that changes the world, held by the actuator alone."""
+    """Executes actions on real services. Only the actuator has one, and nothing else makes changes."""
 
     async def perform(self, key: ActionKey, action: Repair) -> Report:
-        """Carry ``action`` out unless its precondition no longer holds.
+        """Execute ``action`` unless its precondition no longer holds.
 
-        Idempotent by ``key``: performing the same key again reports what came of the first time.
+        The call is idempotent: repeating a ``key`` returns the result of the first call.
 
         Raises:
-            OSError: the executor cannot be reached; nothing is known.
+            OSError: The executor is unreachable, so the outcome is unknown.
         """
         ...
 
     async def observe(self, key: ActionKey, action: Repair) -> Report:
-        """What came of ``key``: done, not done (and may be performed), or unknown.
+        """Return the outcome of ``key``: done, not done (so it may be executed), or unknown.
 
         Raises:
-            OSError: the executor cannot be reached; nothing is known.
+            OSError: The executor is unreachable, so the outcome is unknown.
         """
         ...

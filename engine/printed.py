@@ -1,4 +1,4 @@
-"""What other programs print, judged before it is parsed: how long it is, and of how many parts (pure)."""
+"""Size limits for the output of external commands, checked before parsing. No I/O."""
 
 import json
 from typing import Any
@@ -6,13 +6,16 @@ from typing import Any
 from engine.bounded_json import uncollected
 
 MAX_BYTES = 64 << 20
-"""The pods of a namespace with some thousand of them."""
+"""Maximum output size: enough for a namespace with a few thousand pods."""
 MAX_OBJECTS = 1_000_000
-"""Objects and lists in JSON. Those pods have some hundred thousand, and an empty one takes thirty times its text in memory."""
+"""Maximum number of JSON objects and arrays.
+
+A few thousand pods have a few hundred thousand, and an empty one takes thirty times its text size in memory.
+"""
 
 
 def objection_to(text: str) -> str:
-    """Why ``text`` is too much to be parsed; empty where it is not."""
+    """Return an error message if ``text`` has too many objects to parse, or else an empty string."""
     count = text.count("{") + text.count("[")
     if count > MAX_OBJECTS:
         return f"it prints {count:,} objects, and {MAX_OBJECTS:,} are read: ask for less of it"
@@ -21,10 +24,10 @@ def objection_to(text: str) -> str:
 
 @uncollected()
 def json_in(text: str | bytes) -> Any:  # noqa: ANN401 -- as other programs print it
-    """What a program says in JSON.
+    """Parse a command's JSON output.
 
     Raises:
-        ValueError: it is none, is nested too deep, or too much.
+        ValueError: The output is not JSON, is nested too deeply, or is too large.
     """
     if isinstance(text, bytes):
         text = text.decode()

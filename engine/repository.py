@@ -1,7 +1,7 @@
-"""Which commits lie between two releases, read from a git checkout of the user's.
+"""Lookup of the commits between two releases in the user's git checkout.
 
-The checkout may be anybody's: git runs nothing that it configures (hooks, pagers, monitors, signature checks),
-asks nobody else, and has a few seconds. What it answers is text of others.
+The checkout is untrusted. Git runs nothing that it configures (hooks, pagers, monitors, signature
+checks), makes no network requests and has a timeout of a few seconds. Its output is untrusted text.
 """
 
 import os
@@ -17,21 +17,21 @@ from engine.codec import Malformed
 from engine.mcp.told import one_line
 
 WITHIN_S = 5.0
-"""For all that one question needs."""
+"""Total timeout for all git commands of one lookup."""
 MOST_COUNTED = 1_000
 MOST_TAGS = 2_000
 MOST_NAMED = 10
-"""The newest, by their first lines."""
+"""Number of newest commits that are listed with their subject lines."""
 MOST_CHARACTERS = 80
-"""Of such a line."""
+"""Maximum length of a listed subject line."""
 _QUIET = ("--no-pager", "-c", "core.hooksPath=/dev/null", "-c", "core.fsmonitor=false")
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,127}")
-"""Of a release: nothing that git would take for an option, a range or a search."""
+"""Valid release names, which git cannot mistake for an option, a range or a search."""
 _HASH = re.compile(r"(?<![0-9a-f])[0-9a-f]{7,40}(?![0-9a-f])")
 
 
 def commits_between(repository: Path, service: str, old: str, new: str) -> Commits:
-    """The commits by which release ``new`` of ``service`` differs from ``old``, or why nobody knows."""
+    """Return the commits between the releases ``old`` and ``new`` of ``service``, or why they are unknown."""
     try:
         return _between(_Git(repository), service, old, new)
     except Malformed as error:
@@ -50,7 +50,7 @@ def _between(git: "_Git", service: str, old: str, new: str) -> Commits:
 
 
 def objection_to(repository: Path) -> str:
-    """Why ``repository`` cannot be asked; empty where it can."""
+    """Return why ``repository`` cannot be read with git, or an empty string if it can."""
     try:
         _Git(repository).ask("rev-parse", "--git-dir")
     except Malformed as error:
@@ -59,10 +59,10 @@ def objection_to(repository: Path) -> str:
 
 
 def tags_in(repository: Path) -> list[tuple[float, str, str]]:
-    """When each tag was made, its name and its first line; the newest ``MOST_TAGS``.
+    """Return the creation time, name and subject line of the newest ``MOST_TAGS`` tags.
 
     Raises:
-        Malformed: git does not answer.
+        Malformed: Git failed or timed out.
     """
     form = "--format=%(creatordate:unix)%00%(refname:strip=2)%00%(contents:subject)"
     count = f"--count={MOST_TAGS}"
@@ -72,24 +72,24 @@ def tags_in(repository: Path) -> list[tuple[float, str, str]]:
 
 
 class _Git:
-    """One checkout, for one question."""
+    """Runs git commands in one checkout under a shared deadline."""
 
     def __init__(self, repository: Path) -> None:
         self._repository = repository
         self._until_s = time.monotonic() + WITHIN_S
 
     def ask(self, *words: str, told: str = "") -> str:
-        """What git answers.
+        """Run git with the arguments ``words`` and the input ``told``, and return its output.
 
         Raises:
-            Malformed: it does not, or not in time.
+            Malformed: Git failed or timed out.
         """
         environment = {key: os.environ[key] for key in ("PATH", "HOME") if key in os.environ}
         environment |= {
             "LC_ALL": "C",
             "GIT_TERMINAL_PROMPT": "0",
             "GIT_OPTIONAL_LOCKS": "0",
-            # A partial clone would fetch what it lacks.
+            # A partial clone would otherwise fetch missing objects.
             "GIT_NO_LAZY_FETCH": "1",
             "GIT_ALLOW_PROTOCOL": "none",
         }
@@ -112,19 +112,19 @@ class _Git:
         return done.stdout.decode(errors="replace")
 
     def commit_of(self, service: str, release: str) -> str:
-        """The hash of a release; empty where no tag and no commit is called like it."""
+        """Return the commit hash of a release, or an empty string if no tag or commit matches it."""
         asked = "".join(f"{it}^{{commit}}\n" for it in revisions_of(service, release))
         answers = self.ask("cat-file", "--batch-check", told=asked).splitlines() if asked else []
         found = (line.split() for line in answers)
         return next((it[0] for it in found if len(it) == 3 and it[1] == "commit"), "")
 
     def count(self, before: str, after: str) -> int:
-        """How many commits ``after`` has and ``before`` has not, up to ``MOST_COUNTED``."""
+        """Return the number of commits in ``before..after``, up to ``MOST_COUNTED``."""
         most = f"--max-count={MOST_COUNTED}"
         return int(self.ask("rev-list", "--count", most, f"{before}..{after}"))
 
     def named(self, before: str, after: str) -> tuple[str, ...]:
-        """The newest of them."""
+        """Return the short hash and subject line of the newest commits in ``before..after``."""
         form = f"--format=%x00%h %<({MOST_CHARACTERS},trunc)%s"
         most = f"--max-count={MOST_NAMED}"
         said = self.ask("rev-list", "--encoding=UTF-8", most, form, f"{before}..{after}")
@@ -132,7 +132,7 @@ class _Git:
 
 
 def revisions_of(service: str, release: str) -> Iterator[str]:
-    """As what git may know ``release``: a tag of the service's own, any tag, or a commit that it names."""
+    """Yield the git revisions that ``release`` may mean: service-specific tags, plain tags, then hashes."""
     name = release.partition("@")[0].rpartition("/")[2].rpartition(":")[2]
     if not _NAME.fullmatch(name) or ".." in name:
         return

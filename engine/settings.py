@@ -1,8 +1,8 @@
-"""How an engine that is not a rehearsal's is set up: one TOML file.
+"""The TOML settings file of an engine that monitors a real fleet.
 
-It holds the fleet, or names a file that does, and how it is watched, acted on and told of. What the
-swarm may do alone stands here too, or in a policy that it names. It holds no secret: tokens lie in
-0600 files that it names.
+It defines the fleet or refers to a manifest, and configures monitoring, remediation and
+notifications. It also sets the swarm's autonomy or refers to a policy file. It contains no secrets:
+tokens are in 0600 files that it refers to.
 """
 
 import shutil
@@ -41,7 +41,7 @@ Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]
 
 
 HealthUrl = Annotated[str, msgspec.Meta(max_length=2_000)]
-"""Checked by ``_check_url``, whose error names the setting."""
+"""A health check URL. ``_check_url`` validates it, so that the error can name the setting."""
 
 
 HostName = Annotated[
@@ -51,7 +51,7 @@ HostName = Annotated[
 
 
 def _check_url(setting: str, url: str) -> None:
-    """Raise a ``ValueError`` that names ``setting`` unless ``url`` can be probed. It shows no password."""
+    """Raise a ``ValueError`` that names ``setting`` if ``url`` cannot be probed. Passwords are not shown."""
     scheme, separator, rest = url.partition("://")
     address = (rest if separator else url).rpartition("@")[2].partition("?")[0]
     shown = f"{scheme}://{address}" if separator else address
@@ -72,7 +72,10 @@ def _check_url(setting: str, url: str) -> None:
 
 
 class Doors(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where OTLP and Alertmanager may knock: at ``port``, and at the ports behind it for one agent each."""
+    """Listen address for OTLP and Alertmanager webhooks.
+
+    ``port`` feeds all agents, and each of the following ports feeds one agent.
+    """
 
     host: str = "127.0.0.1"
     port: Port = 4318
@@ -80,29 +83,29 @@ class Doors(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     key: str = ""
     names: tuple[str, ...] = ()
     token_file: str = ""
-    """A 0600 file with what senders show, made if it is new; the run's own token without it."""
+    """A 0600 file with the senders' bearer token, created if missing. Defaults to the instance's own token."""
     token_variable: str = ""
-    """Or the environment variable that holds it."""
+    """An environment variable that holds the token, as an alternative to ``token_file``."""
 
 
 class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A log to follow: a file, a unit's journal, a container's, or what a command prints."""
+    """A log to follow: a file, a unit's journal, a container's log or a command's output."""
 
     service: str
     path: str = ""
     format: Format = Format.JSON
-    """Of a file; what others print is known."""
+    """The format of a log file. The formats of the other sources are known."""
     unit: str = ""
-    """Of systemd, by ``journalctl``."""
+    """A systemd unit, read with ``journalctl``."""
     container: str = ""
-    """By ``docker logs``."""
+    """A container, read with ``docker logs``."""
     command: tuple[str, ...] = ()
     """Program and arguments, without a shell: ``["kubectl", "logs", "-f", "deploy/orders"]``."""
     level: str = ""
-    """A regular expression whose group is the word for the level, where no usual logger writes the log."""
+    """A regular expression whose group captures the log level, for logs in an unusual format."""
 
     def __post_init__(self) -> None:
-        """Refuse what names no log, or two, and a pattern that finds nothing."""
+        """Require exactly one log source and a valid level pattern."""
         if sum(map(bool, (self.path, self.unit, self.container, self.command))) != 1:
             raise ValueError("name one of path, unit, container and command")
         objection = objection_to_level(self.level) if self.level else ""
@@ -111,39 +114,39 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Bound(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A metric that must not reach its limit: what is warned of before it does."""
+    """A metric with a limit. The swarm warns before the limit is reached."""
 
     service: str
     metric: str
-    """As its source calls it."""
+    """The metric's name in its source."""
     kind: SignalKind
     """``memory``, ``disk``, ``files``, ``pool``, ``queue`` or ``quota``."""
     limit: Annotated[float, msgspec.Meta(gt=0)]
 
     def __post_init__(self) -> None:
-        """Refuse what is no share of anything."""
+        """Require a kind of limited resource and a finite limit."""
         if not self.kind.is_bounded or not isfinite(self.limit):
             raise ValueError("kind is memory, disk, files, pool, queue or quota, limit a number")
 
 
 class Promise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What tells whether the promise to users is kept; each agent asks for itself."""
+    """The probe that checks the SLO. Each agent runs it independently."""
 
     url: HealthUrl = ""
-    """A page as users see it, or ``tcp://host:port``."""
+    """A user-facing URL, or ``tcp://host:port``."""
     query: str = ""
-    """Or what a Prometheus server is asked: the share of users' requests that fail, 0 to 1."""
+    """A Prometheus query for the fraction (0 to 1) of user requests that fail, as an alternative to ``url``."""
     service: str = ""
-    """Who answers users first; without it, whoever is called from outside."""
+    """The user-facing service. Defaults to the service that is called from outside."""
     host: HostName | None = None
-    """The name by which users come, where ``url`` has only an address: many servers answer nobody else."""
+    """The host name that users request, if ``url`` has only an IP address. Many servers require it."""
     ca_file: str = ""
     """The absolute path of a PEM file with a private certificate authority to trust."""
     verify_tls: bool = True
     """False checks only the certificate's validity dates, and not its issuer or host name."""
 
     def __post_init__(self) -> None:
-        """Refuse what asks nobody, or two."""
+        """Require either a valid URL or a query, and an absolute ``ca_file``."""
         if bool(self.url) == bool(self.query):
             raise ValueError("name url or query, and not both")
         if self.url:
@@ -152,25 +155,27 @@ class Promise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Write the whole path")
 
     def asked(self, server: Server | None) -> Asked:
-        """What is asked, of ``server`` where it is a query."""
+        """Return the probe's request. A query is sent to ``server``."""
         return Asked(self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls)
 
 
 class Alerts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What is to be known of the alerts of other systems."""
+    """Settings for the alerts that other systems send."""
 
     repeat: str = "4h"
-    """After how long they say again that one fires (Alertmanager's ``repeat_interval``). One that is not said
-    again has ended, though nobody was told so. Where they are seen to take longer, that counts."""
+    """The interval at which firing alerts are resent (Alertmanager's ``repeat_interval``).
+
+    An alert that is not resent counts as resolved. If a longer interval is observed, that one is used.
+    """
 
     def __post_init__(self) -> None:
-        """Refuse what is no time."""
+        """Require ``repeat`` to be a non-zero duration."""
         if not seconds_of(self.repeat):
             raise ValueError("repeat is a time, such as 4h")
 
     @property
     def last_ms(self) -> int:
-        """After how long an alert that is not said again has ended."""
+        """The time after which an alert that is not resent counts as resolved."""
         return 1_000 * seconds_of(self.repeat)
 
 
@@ -181,37 +186,39 @@ class Mirror(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Runbooks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What people wrote down for an incident."""
+    """The location of the user's runbooks, and the model that searches them."""
 
     folder: str
-    """Of Markdown files, from where the settings lie."""
+    """The directory of Markdown files, relative to the settings file."""
     model: str = ""
-    """Finds them by what they mean, on this machine: a name at huggingface.co, or a folder from where the settings
-    lie."""
+    """A local embedding model for semantic search: a huggingface.co name, or a directory.
+
+    A directory is relative to the settings file.
+    """
 
     def beside(self, settings_file: Path) -> Path:
-        """Where that is, for who reads a copy of the settings."""
+        """Return the absolute runbook directory, resolved against the original ``settings_file``."""
         return (settings_file.parent / Path(self.folder).expanduser()).absolute()
 
     def model_beside(self, settings_file: Path) -> str:
-        """The model, for who reads a copy of the settings."""
+        """Return the model's name, or its absolute directory resolved against the original ``settings_file``."""
         folder = (settings_file.parent / Path(self.model).expanduser()).absolute()
         return str(folder) if self.model and folder.is_dir() else self.model
 
 
 class Changes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where it stands what a release changed."""
+    """The git repository that shows what each release changed."""
 
     repository: str
-    """A git checkout, from where the settings lie."""
+    """The path of a git checkout, relative to the settings file."""
 
     def beside(self, settings_file: Path) -> Path:
-        """Where that is, for who reads a copy of the settings."""
+        """Return the absolute path of the checkout, resolved against the original ``settings_file``."""
         return (settings_file.parent / Path(self.repository).expanduser()).absolute()
 
 
 class Events(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where what happens is told, beside the screens."""
+    """The AWS targets to which the ledger's operations are published as events."""
 
     stream: str = ""
     """Name of a Kinesis stream."""
@@ -220,39 +227,39 @@ class Events(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The whole file."""
+    """The contents of the settings file."""
 
     fleet: str = ""
-    """Path of the fleet's manifest, from where this file lies; empty where the file itself holds it."""
+    """Path of the fleet manifest, relative to this file. Empty if the fleet is defined inline."""
     policy: str = ""
-    """Path of the policy; the cautious default without it."""
+    """Path of the policy file. Without it, the cautious default policy applies."""
     automation: Automation | None = None
-    """What the swarm may do alone, where no policy is named."""
+    """The swarm's autonomy for each risk level, if no policy file is given."""
     handover: Handover | None = None
-    """How people are told, where no policy is named."""
+    """The escalation command or webhook, if no policy file is given."""
     tell: Tell | None = None
-    """Who is told by which way, with messages that change as the incident does."""
+    """The notification channels and recipients. Notifications are updated as an incident changes."""
     models: Models | None = None
-    """Which language models write answers and drafts; none without it."""
+    """The LLMs that write answers and drafts. Without this section, no LLM is used."""
     agents: int = 5
     doors: Doors | None = None
     prometheus: tuple[Server, ...] = ()
     log: tuple[LogFile, ...] = ()
     health: dict[str, HealthUrl] = {}
-    """By service: the page that answers 200 while it is well, or ``tcp://host:port``."""
+    """By service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
     promise: Promise | None = None
     limit: tuple[Bound, ...] = ()
     cloudwatch: cloudwatch_settings.Settings | None = None
     resources: dict[str, Binding] = {}
-    """By service: what it is restarted by, on AWS or on this machine. Others are watched only."""
+    """By service: the AWS or local resource that runs it. Services without one are only monitored."""
     mirror: Mirror | None = None
     events: Events | None = None
     runbooks: Runbooks | None = None
     mcp: dict[str, ForeignServer] = {}
-    """Other people's servers, and the tools of them that may be asked about an incident."""
+    """External MCP servers, and which of their tools may be called about an incident."""
     alerts: Alerts = Alerts()
     host: dict[str, HostName] = {}
-    """By service: as which host its health page is asked, where the address there has no name."""
+    """By service: the host name to send with its health check, if the URL has only an IP address."""
     changes: Changes | None = None
     environment: str | tuple[str, ...] = ()
     """The environment that this instance monitors. Telemetry that names another one is left out."""
@@ -267,10 +274,10 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def read_settings(path: Path) -> tuple[Settings, Manifest, Rules]:
-    """The settings in a TOML file, with the fleet and the policy that they hold or name.
+    """Read a settings file, with the fleet and the policy that it contains or refers to.
 
     Raises:
-        Malformed: a file is missing or wrong; names the file, the place and the remedy.
+        Malformed: A file is missing or invalid. The message gives the file, the location and the fix.
     """
     settings, manifest = _parse(path)
     if manifest is None:
@@ -289,10 +296,10 @@ def read_settings(path: Path) -> tuple[Settings, Manifest, Rules]:
 
 
 def read_policy(path: Path) -> Rules:
-    """The rules in a policy's file, or those that a settings file holds or names.
+    """Read the policy rules from a policy file, or through a settings file.
 
     Raises:
-        Malformed: the file is missing or wrong.
+        Malformed: The file is missing or invalid.
     """
     try:
         keys = set(tables_in(path))
@@ -302,14 +309,14 @@ def read_policy(path: Path) -> Rules:
 
 
 def _parse(path: Path) -> tuple[Settings, Manifest | None]:
-    """The settings, and the fleet where it stands in the same file."""
+    """Parse the settings file. Also return the fleet if it is defined inline."""
     try:
         found = tables_in(path)
     except OSError as error:
         raise Malformed(f"{path}: cannot read the settings: {error.strerror}") from None
     try:
         manifest, found = take_fleet(found, path.stem)
-        # First, since they have a kind each, and an error should say what that kind takes.
+        # Decode resources first, so that an error can list the fields of the resource's kind.
         found["resources"] = read_resources(found.get("resources", {}))
         return msgspec.convert(found, Settings), manifest
     except Malformed as error:
@@ -320,10 +327,10 @@ def _parse(path: Path) -> tuple[Settings, Manifest | None]:
 
 
 def _with_known_names(settings: Settings, manifest: Manifest) -> Settings:
-    """``settings`` with services called as ``manifest`` does, however they are written.
+    """Return ``settings`` with all service names spelled as in ``manifest``.
 
     Raises:
-        Malformed: two spellings of one service stand in one table.
+        Malformed: One table has two spellings of the same service.
     """
     names = Spellings((it.name, it.aliases) for it in manifest.service)
 
@@ -341,7 +348,7 @@ def _with_known_names(settings: Settings, manifest: Manifest) -> Settings:
         return msgspec.structs.replace(found, service=known(found.service))
 
     def callers(binding: Binding) -> Binding:
-        """A way belongs to whoever takes it."""
+        """Normalize the caller names in a binding's runtime parameters."""
         if not isinstance(binding, Turnable) or not binding.dial:
             return binding
         dials = (msgspec.structs.replace(it, caller=known(it.caller)) for it in binding.dial)
@@ -404,23 +411,23 @@ def _objection_to(settings: Settings, manifest: Manifest) -> str:
 
 
 def prepare(settings_file: Path, paths: RunPaths) -> Settings:
-    """Lay the settings, the manifest and the policy into the run's folder, where all parts read.
+    """Copy the settings, manifest and policy into the data directory, where all processes read them.
 
-    A run that exists goes on with the manifest that its genesis pins and the policy that is in force.
+    An existing instance keeps the manifest that its genesis pins and the policy that is in effect.
 
     Raises:
-        Malformed: a file is missing or wrong.
+        Malformed: A file is missing or invalid.
     """
     settings, manifest, rules = read_settings(settings_file)
     if not paths.genesis.exists():
         replace_file(paths.manifest, manifest_text(with_bindings(manifest, settings)))
         write_rules(rules, paths.policy)
-    # Last: where it is, the manifest is too, by which its names are read.
+    # Copy the settings after the manifest, which readers need to resolve the names in them.
     shutil.copyfile(settings_file, paths.settings)
     replace_file(paths.settings_place, f"{settings_file.resolve()}\n")
     paths.runbooks.unlink(missing_ok=True)
     if settings.runbooks is not None:
-        # The copy lies elsewhere.
+        # Store absolute paths, because the copy of the settings is in another directory.
         places = (
             settings.runbooks.beside(settings_file),
             settings.runbooks.model_beside(settings_file),
@@ -430,7 +437,7 @@ def prepare(settings_file: Path, paths: RunPaths) -> Settings:
 
 
 def repository_of(settings: Settings | None, paths: RunPaths) -> Path | None:
-    """The checkout that the settings of the run at ``paths`` name; None where they name none."""
+    """Return the git checkout that the instance's settings refer to, or None if there is none."""
     if settings is None or settings.changes is None:
         return None
     try:
@@ -441,26 +448,26 @@ def repository_of(settings: Settings | None, paths: RunPaths) -> Path | None:
 
 
 def bound_in(settings: Settings | None) -> dict[str, str]:
-    """By service, the digest of what ``settings`` bind it to, commands included."""
+    """Return the digest of each service's resource binding in ``settings``, including its commands."""
     found = settings.resources if settings is not None else {}
     return {name: _digest_of_binding(binding) for name, binding in found.items()}
 
 
 def _digest_of_binding(binding: Binding) -> str:
-    # What is empty is left out, so that a field that a later release adds changes nothing.
+    # Omit empty fields, so that a field added in a later release does not change the digest.
     fields = {key: value for key, value in fields_of(binding).items() if value}
     return digest_of("bound", encode(fields)).hex()[:32]
 
 
 def unordered(manifest: Manifest, settings: Settings | None) -> list[str]:
-    """Services that ``settings`` bind to something else than operators ordered: nothing is done there."""
+    """Return the services whose binding in ``settings`` differs from the pinned one. No action runs on them."""
     bound = bound_in(settings)
     here = (it for it in manifest.service if it.bound and not it.place)
     return [it.name for it in here if it.bound != bound.get(it.name, "")]
 
 
 def with_bindings(manifest: Manifest, settings: Settings) -> Manifest:
-    """``manifest`` with what its services are bound to pinned, so that only operators change it."""
+    """Return ``manifest`` with each service's binding digest pinned, so that only operators can change it."""
     bound = bound_in(settings)
     services = tuple(
         msgspec.structs.replace(spec, bound=bound.get(spec.name, "")) for spec in manifest.service
@@ -469,13 +476,13 @@ def with_bindings(manifest: Manifest, settings: Settings) -> Manifest:
 
 
 def settings_of(paths: RunPaths) -> Settings | None:
-    """The settings of the run at ``paths``; None for a rehearsal's, which has none.
+    """Read the settings in the data directory. Return None for the demo, which has none.
 
     Raises:
-        Malformed: the file is wrong.
+        Malformed: The file is invalid.
     """
     if not paths.settings.exists():
         return None
     settings, manifest = _parse(paths.settings)
-    # Another fleet may have been ordered since the run was founded.
+    # Prefer the inline fleet, because the fleet may have changed since bootstrap.
     return _with_known_names(settings, manifest or read_manifest(paths.manifest))

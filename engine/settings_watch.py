@@ -1,4 +1,4 @@
-"""Notices that the run's settings were changed: what a process listens to and asks can change while it runs."""
+"""Detection of changes to an instance's settings, so that telemetry sources can be reloaded at run time."""
 
 import asyncio
 from collections.abc import Callable
@@ -17,11 +17,12 @@ log = structlog.get_logger()
 async def heed_settings(
     paths: RunPaths, known: Callable[[], Settings | None], changed: asyncio.Event
 ) -> None:
-    """Set ``changed`` whenever others than the ``known`` settings were put in place; a rehearsal has none.
+    """Set ``changed`` whenever the settings on disk differ from ``known``. Return at once for the demo.
 
-    Whoever puts them there writes last where they come from: by then all of it is there.
+    It watches the file with the settings' original path, which is written after the settings, so
+    they are complete by then.
     """
-    seen = (0, 0)  # They may have been changed since the known ones were read.
+    seen = (0, 0)  # Force a first check: the settings may have changed since they were read.
     while known() is not None:
         await asyncio.sleep(LOOK_EVERY_S)
         stamp = _stamp(paths)

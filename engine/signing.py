@@ -1,8 +1,8 @@
-"""Ed25519 keys (RFC 8032): one library for the whole committee, private keys in 0600 files.
+"""Ed25519 signatures (RFC 8032), with private keys stored in 0600 files.
 
-Every signature is made inside a domain, so that bytes signed for one purpose mean nothing for
-another. The library is ``cryptography`` everywhere: libraries differ in which malformed
-signatures they accept, and a committee that mixes them can be split.
+Every signature has a domain, so that bytes signed for one purpose are invalid for any other. All
+replicas use the ``cryptography`` library. Libraries differ in which malformed signatures they
+accept, so mixing them could split the replicas.
 """
 
 import os
@@ -20,7 +20,7 @@ from engine.files import NEW, PRIVATE
 
 
 class Domain(StrEnum):
-    """What a signature is for; a prefix of the signed bytes."""
+    """The purpose of a signature. It is prefixed to the signed bytes."""
 
     SUBMISSION = "incident-commander/1/submission"
     CONSENSUS = "incident-commander/1/consensus"
@@ -37,27 +37,27 @@ class Domain(StrEnum):
 
 
 class KeyFileError(ValueError):
-    """A key file that cannot be used; the message names the file and the remedy."""
+    """A key file is unusable. The message gives the file and the fix."""
 
 
 class Signer(Protocol):
-    """Somebody who can sign."""
+    """Signs messages with a private key."""
 
     @property
     def public_key(self) -> bytes:
-        """The 32 bytes that verify what ``sign`` returns."""
+        """The 32-byte public key that verifies this signer's signatures."""
         ...
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        """A 64-byte signature over ``payload`` in ``domain``."""
+        """Return a 64-byte signature over ``payload`` in ``domain``."""
         ...
 
 
 class Verifier(Protocol):
-    """Checks signatures by public key."""
+    """Verifies signatures against public keys."""
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        """Whether ``signature`` over ``payload`` in ``domain`` was made by ``public_key``."""
+        """Check whether ``signature`` over ``payload`` in ``domain`` is valid for ``public_key``."""
         ...
 
 
@@ -66,29 +66,28 @@ def _framed(domain: Domain, payload: bytes) -> bytes:
 
 
 class Ed25519Signer:
-    """A private key in memory."""
+    """A signer with an Ed25519 private key in memory."""
 
     def __init__(self, private_key: Ed25519PrivateKey) -> None:
-        """Wrap a private key."""
         self._private_key = private_key
         self._public_key = private_key.public_key().public_bytes_raw()
 
     @classmethod
     def generate(cls) -> "Ed25519Signer":
-        """A new key from the operating system's randomness."""
+        """Generate a new key from the operating system's random source."""
         return cls(Ed25519PrivateKey.generate())
 
     @classmethod
     def from_seed(cls, seed: bytes) -> "Ed25519Signer":
-        """The key that 32 bytes determine: for tests and simulation."""
+        """Derive a key from a 32-byte seed. Tests and simulations use it for deterministic keys."""
         return cls(Ed25519PrivateKey.from_private_bytes(seed))
 
     @classmethod
     def load_or_create(cls, path: Path) -> "Ed25519Signer":
-        """The key in the file ``path``; made there, readable by its owner only, if it is new.
+        """Load the key at ``path``. If there is none, create one that only its owner can read.
 
         Raises:
-            KeyFileError: the file is readable by others or does not hold a key.
+            KeyFileError: The file is readable by other users or does not contain a key.
         """
         try:
             descriptor = os.open(path, NEW, PRIVATE)
@@ -103,17 +102,18 @@ class Ed25519Signer:
 
     @classmethod
     def load(cls, path: Path) -> "Ed25519Signer":
-        """The key in an existing file.
+        """Load the key from an existing file.
 
         Raises:
-            KeyFileError: the file is missing, readable by others or does not hold a key.
+            KeyFileError: The file is missing, is readable by other users or does not contain a key.
         """
         try:
             mode = path.stat().st_mode & 0o777
             seed = path.read_bytes()
         except OSError as error:
             raise KeyFileError(f"{path}: cannot read the key: {error.strerror}") from None
-        # Windows says so of every file: there the user's folder keeps others out.
+        # Windows reports every file as readable by others. There the user's directory provides the
+        # protection.
         if mode & 0o077 and os.name == "posix":
             raise KeyFileError(f"{path}: others can read this key; run: chmod 600 {path}")
         if len(seed) != 32:
@@ -122,23 +122,22 @@ class Ed25519Signer:
 
     @property
     def public_key(self) -> bytes:
-        """The 32 bytes that verify what ``sign`` returns."""
+        """The 32-byte public key that verifies this signer's signatures."""
         return self._public_key
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        """A 64-byte signature over ``payload`` in ``domain``."""
+        """Return a 64-byte signature over ``payload`` in ``domain``."""
         return self._private_key.sign(_framed(domain, payload))
 
 
 class Ed25519Verifier:
-    """Verifies with ``cryptography``; parsed public keys are kept."""
+    """Verifies Ed25519 signatures with ``cryptography``, and caches the parsed public keys."""
 
     def __init__(self) -> None:
-        """Start with no key parsed."""
         self._parsed: dict[bytes, Ed25519PublicKey] = {}
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        """Whether ``signature`` over ``payload`` in ``domain`` was made by ``public_key``."""
+        """Check whether ``signature`` over ``payload`` in ``domain`` is valid for ``public_key``."""
         try:
             key = self._parsed.get(public_key)
             if key is None:

@@ -1,4 +1,4 @@
-"""SQLite files that somebody else may have written, opened to be read: none takes more memory than one of its rows may."""
+"""Read-only access to untrusted SQLite files, with memory use limited by a maximum row size."""
 
 import sqlite3
 from collections.abc import Generator
@@ -9,10 +9,10 @@ from urllib.parse import quote
 
 @contextmanager
 def reading(path: Path, most: int) -> Generator[sqlite3.Connection]:
-    """The file at ``path`` as it is at one moment; others may write to it meanwhile.
+    """Open a consistent, read-only view of the file at ``path``. Other processes may keep writing to it.
 
     Raises:
-        sqlite3.Error: it cannot be read, computes what it says, or has a row of over ``most`` bytes.
+        sqlite3.Error: The file is unreadable, has a view or trigger, or has a row over ``most`` bytes.
     """
     address = f"file:{quote(str(path.absolute()))}?mode=ro"
     with closing(sqlite3.connect(address, uri=True, isolation_level=None)) as database:
@@ -33,10 +33,10 @@ def disk_error_message(path: Path, error: BaseException) -> str:
 
 
 def bound(database: sqlite3.Connection, most: int) -> None:
-    """Have no row of over ``most`` bytes read or written, and nothing that is no plain table.
+    """Limit rows to ``most`` bytes, and reject a database that has views or triggers.
 
     Raises:
-        sqlite3.Error: there is a view or a trigger, which might never come to an end.
+        sqlite3.Error: The database has a view or a trigger, which might never terminate.
     """
     database.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, most)
     other = database.execute(

@@ -1,4 +1,4 @@
-"""How text is encoded, told by its first bytes, as editors of all systems write it (pure)."""
+"""Detection of a text's Unicode encoding from its first bytes. No I/O."""
 
 import codecs
 
@@ -9,15 +9,16 @@ _MARKS = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-"""The longer ones first: that of UTF-16 begins one of UTF-32."""
+"""Byte-order marks, longest first, because UTF-16's mark is a prefix of UTF-32's."""
 SAMPLE_BYTES = 1_024
-"""So many tell it."""
+"""Number of bytes that are examined."""
 
 
 def encoding_of(start: bytes) -> str:
-    """The Unicode encoding of the text that begins with ``start``.
+    """Return the Unicode encoding of the text that begins with ``start``.
 
-    A byte-order mark says it; else zeros at every other byte say UTF-16, and all other text is UTF-8.
+    A byte-order mark decides. Without one, zeros in every second byte indicate UTF-16, and anything
+    else is UTF-8.
     """
     for mark, name in _MARKS:
         if start.startswith(mark):

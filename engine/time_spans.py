@@ -1,4 +1,4 @@
-"""Spans of time as people write them: ``90s``, ``30m``, ``1h30m`` (pure)."""
+"""Parsing of durations such as ``90s``, ``30m`` and ``1h30m``. No I/O."""
 
 import re
 
@@ -10,10 +10,10 @@ UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 def seconds_of(text: str) -> int:
-    """Seconds in ``90m``, ``1h`` or ``1h30m``.
+    """Return the number of seconds in a duration such as ``90m``, ``1h`` or ``1h30m``.
 
     Raises:
-        Malformed: it is no span.
+        Malformed: The text is not a duration.
     """
     if not re.fullmatch(r"(\d{1,7}[smhd])+", text):
         raise Malformed(f"{text!r} is no time; write 30m, 1h or 1h30m")

@@ -25,7 +25,7 @@ class EditableToml:
         """Parse ``text``.
 
         Raises:
-            Malformed: it is not TOML, or is too large.
+            Malformed: The text is not TOML, or is too large.
         """
         self._original = text
         plain = text.removeprefix(BOM).replace("\r\n", "\n")
@@ -37,7 +37,7 @@ class EditableToml:
         self._unchanged = self._plain()
 
     def rows(self, name: str) -> Iterator[Row]:
-        """Yield the tables of the top-level array ``name``, without their subtables' own sections."""
+        """Yield the tables of the top-level array ``name``, without subtables that have their own header."""
         for section in self.sections:
             rows = section.get(name)
             if isinstance(rows, MutableSequence):
@@ -53,7 +53,7 @@ class EditableToml:
 
 
 def string_like(value: str, original: object) -> String:
-    """Return ``value`` as a TOML string with the quotes of ``original``, where they can hold it."""
+    """Return ``value`` as a TOML string, with the same kind of quotes as ``original`` if possible."""
     is_literal = isinstance(original, String) and original.as_string().startswith("'")
     return tomlkit.string(value, literal=is_literal and value.isprintable() and "'" not in value)
 
@@ -67,7 +67,7 @@ def add_key(table: Row, key: str, value: Item) -> None:
 
 
 def rename_key(table: Row, old: str, new: str) -> None:
-    """Rename a key in its place. This only changes the text: ``table`` cannot be edited afterwards."""
+    """Rename a key without moving it. Only the text changes, so ``table`` cannot be edited afterwards."""
     container = table.value if isinstance(table, Table | InlineTable) else table
     assert isinstance(container, Container)
     # tomlkit has no public way to rename. Removing and adding the key would move it to the end.
@@ -85,7 +85,8 @@ def _sections(text: str) -> Iterator[str]:
     start = content_end = 0
     for number, line in enumerate(lines):
         stripped = line.strip()
-        # A line of a multi-line list or string can look like a header, but what precedes it is incomplete.
+        # A line in a multi-line list or string can look like a header. In that case the text before
+        # it does not parse.
         if stripped.startswith("[") and _is_complete(section := "".join(lines[start:content_end])):
             yield section
             start = content_end

@@ -1,4 +1,4 @@
-"""TOML that people write, within what its reader takes in a second."""
+"""Reading and writing of the user's TOML files, with limits that keep parsing within about a second."""
 
 import re
 import stat
@@ -14,12 +14,14 @@ from engine.text_encoding import encoding_of
 
 BOM = "\ufeff"
 MAX_BYTES = 1 << 20
-"""A fleet of 512 services, with two kilobytes for each and its calls."""
+"""Maximum file size: enough for 512 services with two kilobytes each, including their calls."""
 MAX_PARTS = 1 << 16
-"""Tables, lists, keys and values, told by the signs between them. That fleet has 40,000, and Python's reader
-takes a second for these."""
+"""Maximum number of tables, lists, keys and values, estimated by counting separators.
+
+A fleet of 512 services has 40,000, and Python's parser takes about a second at this limit.
+"""
 MAX_DOTS = 32
-"""Of one key: the reader's time grows with the square of them."""
+"""Maximum number of dots in one key. Parsing time grows quadratically with it."""
 _SIGNS = "=,[{."
 _LONG_KEY = re.compile(
     rf"""(?:^|[\[{{,])[ \t]*+(?:(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+\.[ \t]*+){{{MAX_DOTS + 1}}}""",
@@ -28,11 +30,11 @@ _LONG_KEY = re.compile(
 
 
 def tables_in(path: Path) -> dict[str, Any]:
-    """What a TOML file holds.
+    """Read and parse a TOML file.
 
     Raises:
-        OSError: it cannot be read.
-        Malformed: it is too long, or no TOML; names the file, the place and the remedy.
+        OSError: The file cannot be read.
+        Malformed: The file is too large or not TOML. The message gives the file, the location and the fix.
     """
     text = toml_text(path)
     try:
@@ -42,11 +44,11 @@ def tables_in(path: Path) -> dict[str, Any]:
 
 
 def toml_text(path: Path) -> str:
-    """A TOML file as it was written, to be changed or passed on.
+    """Return the unparsed text of a TOML file, for editing or forwarding.
 
     Raises:
-        OSError: it cannot be read.
-        Malformed: it is too long, or no text.
+        OSError: The file cannot be read.
+        Malformed: The file is too large or is not text.
     """
     return text_in(path, MAX_BYTES, "leave out what is not needed")
 
@@ -55,7 +57,7 @@ def replace_toml(path: Path, text: str) -> None:
     """Write ``text`` to ``path``, keeping the encoding, line endings and permissions of an existing file.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: The file cannot be written.
     """
     try:
         with path.open("rb") as file:
@@ -63,7 +65,7 @@ def replace_toml(path: Path, text: str) -> None:
     except FileNotFoundError:
         replace_file(path, text)
         return
-    encoding = encoding_of(start)  # Its codec writes the byte-order mark.
+    encoding = encoding_of(start)  # This codec also writes the byte-order mark.
     styled = styled_like(text, start.decode(encoding, errors="replace"))
     replace_file(path, styled.encode(encoding), mode=mode)
 
@@ -77,10 +79,10 @@ def styled_like(text: str, original: str) -> str:
 
 @uncollected()
 def parsed(text: str) -> dict[str, Any]:
-    """What ``text`` says in TOML.
+    """Parse ``text`` as TOML.
 
     Raises:
-        Malformed: it has too many parts, or is no TOML; says where.
+        Malformed: The text has too many elements or is not TOML. The message gives the location.
     """
     parts = sum(map(text.count, _SIGNS))
     if parts > MAX_PARTS:
@@ -90,5 +92,8 @@ def parsed(text: str) -> dict[str, Any]:
         raise Malformed(f"line {line}: a key with over {MAX_DOTS} dots; write tables instead")
     try:
         return tomllib.loads(text)
-    except (ValueError, RecursionError) as error:  # Also for a number that is too long.
+    except (
+        ValueError,
+        RecursionError,
+    ) as error:  # ValueError also covers a number that is too long.
         raise Malformed(f"no TOML: {error}; write it anew") from None

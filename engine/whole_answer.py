@@ -1,4 +1,4 @@
-"""An answer read to its end: one call gives only what has come by then."""
+"""Reading of a whole response body with a size limit. A single ``read`` returns only what has arrived."""
 
 from typing import Protocol
 
@@ -6,15 +6,15 @@ __all__ = ["up_to"]
 
 
 class Pieces(Protocol):
-    """What is read piece by piece: a stream of asyncio or aiohttp."""
+    """A stream that is read in chunks, as in asyncio or aiohttp."""
 
     async def read(self, n: int = -1, /) -> bytes:
-        """At most ``n`` bytes, as soon as there are any; none at the end."""
+        """Return up to ``n`` bytes as soon as any are available, or empty bytes at the end."""
         ...
 
 
 async def up_to(most_bytes: int, pieces: Pieces) -> bytes:
-    """All that comes until the end, or the first ``most_bytes`` of it."""
+    """Read the stream to its end, or until ``most_bytes`` bytes have been read."""
     whole = bytearray()
     while len(whole) < most_bytes and (piece := await pieces.read(most_bytes - len(whole))):
         whole += piece

@@ -1,5 +1,6 @@
-"""What every conversation with AWS shares: how it is opened, and what happens when it fails.
+"""Shared code for AWS calls: client creation and failure handling.
 
-Nothing here or in those who use it names an endpoint, a region or a key: all of these come from the
-environment and the default chain, so the same code talks to an emulator and to the real thing.
+Neither this package nor its users hard-code an endpoint, a region or a key. All of these come from
+the environment and the default credential chain, so the same code works with an emulator and with
+AWS.
 """

@@ -1,8 +1,8 @@
-"""Questions whose answers a process does not wait for when it ends.
+"""Blocking reads that do not delay process exit.
 
-A long poll of a queue lasts seconds, a service may not answer, and no thread can be interrupted. What is
-on one of asyncio's own threads is awaited at the end; what is here is left. It is for reading alone: a
-message that was on its way stays in its queue and is handed out again.
+A long poll of a queue takes seconds, a service may not respond, and a thread cannot be interrupted.
+asyncio waits for its own threads at exit, but these daemon threads are abandoned. Use them only for
+reads: a message that was in flight stays in its queue and is delivered again.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ Answer = TypeVar("Answer")
 
 
 async def aside(work: Callable[..., Answer], *of: Any, **asked: Any) -> Answer:  # noqa: ANN401 - any call
-    """What ``work`` reads, done on a thread of its own that ends with the process."""
+    """Run ``work`` in a daemon thread and return its result."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[Answer] = loop.create_future()
 
@@ -35,7 +35,7 @@ async def aside(work: Callable[..., Answer], *of: Any, **asked: Any) -> Answer: 
             answer = work(*of, **asked)
         except Exception as raised:
             error = raised
-        # The loop is closed where the process has ended meanwhile.
+        # The loop is already closed if the process is exiting.
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(settle, answer, error)
 

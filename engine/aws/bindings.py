@@ -1,7 +1,7 @@
-"""Which AWS resource each service of the manifest is, and how its runs are named there (pure).
+"""Bindings from manifest services to AWS resources, and the IDs of their instances. No I/O.
 
-A run's fencing number is made of what AWS calls the run (a task's or an instance's id), so that an
-action names exactly one run, as it does on a machine by pid and start time.
+An instance's fencing number is derived from its AWS ID (a task ID or an EC2 instance ID). An action
+therefore targets exactly one instance, as it does on a host by PID and start time.
 """
 
 from collections.abc import Iterable, Mapping
@@ -13,28 +13,28 @@ import msgspec
 from engine.vocabulary import Generation
 
 ID_DIGITS = 12
-"""Hexadecimal digits of an id that become the fencing number: 48 bits, below any wire limit."""
+"""Number of hex digits of an ID that form the fencing number: 48 bits, below any wire limit."""
 
 NO_GENERATION = Generation(0, 0, "")
-"""Of what has no runs that AWS would tell apart."""
+"""Placeholder for resources whose instances AWS does not distinguish."""
 
 
 class EcsService(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ecs"):
-    """An ECS service with one task; its release is its task definition, ``family:revision``."""
+    """An ECS service with one task. Its release is its task definition, ``family:revision``."""
 
     cluster: str
     service: str
 
 
 class LambdaAlias(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="lambda"):
-    """A Lambda function behind an alias; its release is the version that the alias names."""
+    """A Lambda function behind an alias. Its release is the version that the alias points to."""
 
     function: str
     alias: str
 
 
 class AutoScalingGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="asg"):
-    """A group of one instance; its release is the launch template's version."""
+    """An Auto Scaling group with one instance. Its release is the launch template's version."""
 
     group: str
     template: str
@@ -44,7 +44,7 @@ class AutoScalingGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 class SsmDocument(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ssm"):
     """A service on a managed instance that an SSM document restarts.
 
-    The document and its parameters are the operator's; no telemetry gets into them.
+    The operator supplies the document and its parameters. They never contain telemetry.
     """
 
     document: str
@@ -56,39 +56,39 @@ Binding = EcsService | LambdaAlias | AutoScalingGroup | SsmDocument
 
 
 class Run(msgspec.Struct, frozen=True):
-    """One run of a service, as AWS knows it."""
+    """One running copy of a service as AWS reports it: a task, an EC2 instance or a Lambda version."""
 
     id: str
-    """A task's ARN, an instance's id, a function's version."""
+    """The task ARN, EC2 instance ID or Lambda function version."""
     generation: Generation
     alive: bool
-    """Whether it runs and nobody told it to end: what was told to may live half a minute more."""
+    """Whether the instance is running and no stop was requested. A stop can take half a minute."""
     is_ending: bool = False
-    """Whether it was told to end."""
+    """Whether a stop was requested."""
     takes_all: bool = True
-    """False while an alias sends some of its calls to another version."""
+    """False while an alias routes some of its calls to another version."""
 
 
 def fencing_number(identity: str) -> int:
-    """The number of the run that AWS calls ``identity``.
+    """Return the fencing number for the AWS ID ``identity``.
 
     Raises:
-        ValueError: the id is not one of AWS' hexadecimal ones.
+        ValueError: The ID is not a hexadecimal AWS ID.
     """
     return int(identity.rpartition("/")[2].rpartition("-")[2][:ID_DIGITS], 16)
 
 
 def newest_task(tasks: list[Mapping[str, Any]]) -> Run | None:
-    """The task that runs, or the one that ran last; None where there was none.
+    """Return the running task, else the one that ran last, or None if there is none.
 
-    ``tasks`` as ``DescribeTasks`` gives them.
+    ``tasks`` comes from ``DescribeTasks``.
     """
     runs = [_task(task) for task in tasks]
     return max(runs, key=lambda run: (run.alive, run.generation.started_ms), default=None)
 
 
 def tasks_by_service(tasks: Iterable[Mapping[str, Any]]) -> dict[str, list[Mapping[str, Any]]]:
-    """Tasks of one cluster by the name of the ECS service that started them."""
+    """Group the tasks of one cluster by the name of the ECS service that started them."""
     found: dict[str, list[Mapping[str, Any]]] = {}
     for task in tasks:
         kind, _, service = str(task.get("group", "")).partition(":")
@@ -113,7 +113,7 @@ def _task(task: Mapping[str, Any]) -> Run:
 
 
 def newest_instance(group: Mapping[str, Any]) -> Run | None:
-    """The instance in service of a group as ``DescribeAutoScalingGroups`` gives it."""
+    """Return the in-service instance of a group from ``DescribeAutoScalingGroups``."""
     found = []
     for instance in group.get("Instances", ()):
         version = str(instance.get("LaunchTemplate", {}).get("Version", ""))
@@ -124,9 +124,9 @@ def newest_instance(group: Mapping[str, Any]) -> Run | None:
 
 
 def outdated_instances(group: Mapping[str, Any], release: str) -> list[str]:
-    """The instances of a group that still run another version than ``release``.
+    """Return the IDs of the group's instances that run a version other than ``release``.
 
-    A group starts new instances from its template's new version, and replaces none for it.
+    A group uses a new template version only for new instances. It does not replace existing ones.
     """
     return [
         instance["InstanceId"]
@@ -141,12 +141,12 @@ def _is_ending(instance: Mapping[str, Any]) -> bool:
 
 
 def version_run(alias: Mapping[str, Any]) -> Run:
-    """The version that an alias names, as ``GetAlias`` gives it: always alive."""
+    """Return the version that a ``GetAlias`` response points to. It always counts as alive."""
     version = str(alias["FunctionVersion"])
     weights = (alias.get("RoutingConfig") or {}).get("AdditionalVersionWeights") or {}
     return Run(version, Generation(0, 0, version), alive=True, takes_all=not any(weights.values()))
 
 
 def millis(at: datetime | None) -> int:
-    """Unix milliseconds; 0 for none."""
+    """Convert ``at`` to Unix milliseconds. Return 0 for None."""
     return 0 if at is None else round(at.timestamp() * 1_000)

@@ -1,8 +1,9 @@
-"""How often to ask a service that fails: back-off with jitter, and a circuit breaker (pure).
+"""Circuit breaker with exponential backoff and jitter. No I/O.
 
 Waits grow exponentially with full jitter (Brooker, "Exponential Backoff And Jitter", AWS
-Architecture Blog, 2015), so that many clients do not come back together. After ``TRIES`` failures
-on end the circuit is open: work is kept back, and one probe at a time finds out when it may go on.
+Architecture Blog, 2015), so that clients do not all retry together. After ``TRIES`` consecutive
+failures the circuit opens: work is held back, and one trial request at a time checks whether the
+service has recovered.
 """
 
 from enum import StrEnum
@@ -10,36 +11,36 @@ from enum import StrEnum
 FIRST_WAIT_S = 0.2
 LONGEST_WAIT_S = 20.0
 TRIES = 5
-"""Failures on end that open the circuit."""
+"""Number of consecutive failures that open the circuit."""
 
 
 class State(StrEnum):
-    """Whether work goes through."""
+    """The state of a circuit breaker."""
 
     CLOSED = "closed"
-    """It does."""
+    """Requests are allowed."""
     OPEN = "open"
-    """It waits; nothing is asked."""
+    """No requests are sent."""
     PROBING = "probing"
-    """One question is out; its answer decides."""
+    """Half-open: the result of one trial request decides the next state."""
 
 
 class Circuit:
-    """The state of one service as its client has seen it."""
+    """Tracks the failures of one remote service and decides when to call it again."""
 
     def __init__(self) -> None:
         self.failures_on_end = 0
         self.failures = 0
-        """In all."""
+        """Total number of failures."""
         self.opened = 0
-        """How often the circuit opened."""
+        """Number of times that the circuit has opened."""
         self.why = ""
-        """The last failure."""
+        """The error message of the last failure."""
         self._not_before_s = 0.0
         self._probing = False
 
     def state(self, now_s: float) -> State:
-        """Whether work goes through at ``now_s`` (monotonic seconds)."""
+        """Return the state at ``now_s`` (monotonic seconds)."""
         if self.failures_on_end < TRIES:
             return State.CLOSED
         if self._probing:
@@ -47,24 +48,24 @@ class Circuit:
         return State.OPEN if now_s < self._not_before_s else State.PROBING
 
     def may_ask(self, now_s: float) -> bool:
-        """Whether a question may be sent now; where the circuit is open, it is the one probe."""
+        """Check whether a request may be sent now. If the circuit is open, that request is the one trial."""
         if now_s < self._not_before_s or self._probing:
             return False
         self._probing = self.failures_on_end >= TRIES
         return True
 
     def wait_s(self, now_s: float) -> float:
-        """How long until the next question may be sent."""
+        """Return the seconds until the next request may be sent."""
         return max(0.0, self._not_before_s - now_s)
 
     def answered(self) -> None:
-        """The service answered."""
+        """Record a successful request."""
         self.failures_on_end = 0
         self._probing = False
         self._not_before_s = 0.0
 
     def failed(self, now_s: float, jitter: float, why: str) -> None:
-        """It did not; ``jitter`` is uniform in 0 to 1."""
+        """Record a failed request and back off. ``jitter`` is uniformly distributed between 0 and 1."""
         self.failures += 1
         self.failures_on_end += 1
         self.opened += self.failures_on_end == TRIES

@@ -1,8 +1,8 @@
-"""The one place where clients of AWS are made.
+"""Factory for all AWS clients.
 
-Credentials come through the default chain only (environment, profile, container and instance
-roles); what region and endpoint, the standard variables say. Nothing is retried for long in here:
-whoever asks has a ``Circuit`` and knows what must not be lost.
+Credentials come only from the default chain (environment, profile, container and instance roles).
+The standard environment variables set the region and endpoint. Clients retry only briefly, because
+each caller has its own ``Circuit`` and decides what must be retried.
 """
 
 from typing import Any
@@ -13,21 +13,21 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 CONNECT_TIMEOUT_S = 3
 READ_TIMEOUT_S = 10
-"""Longer than any call of ours takes, a long poll of a queue (5 s) included."""
+"""Longer than any call that we make, including a long poll of a queue (5 s)."""
 AWS_ERRORS = (BotoCoreError, ClientError)
-"""What a call raises when the service said no, or nothing."""
+"""The exceptions that a call raises when AWS rejects it or does not respond."""
 
 Client = Any
-"""boto3 makes its classes at run time: there is no type to name."""
+"""boto3 creates its client classes at run time, so there is no static type."""
 
 
 def client(
     service: str, read_timeout_s: int = READ_TIMEOUT_S, profile: str = "", attempts: int = 2
 ) -> Client:
-    """A client of ``service`` for the account and region that the environment or ``profile`` names.
+    """Create a client for ``service`` with the account and region of the environment or ``profile``.
 
     Raises:
-        BotoCoreError: there is no region or no credential.
+        BotoCoreError: The region or the credentials are missing.
     """
     config = Config(
         connect_timeout=CONNECT_TIMEOUT_S,
@@ -39,7 +39,7 @@ def client(
 
 
 def region_of(profile: str = "") -> str:
-    """The region that the environment or ``profile`` names; empty for none."""
+    """Return the region of the environment or ``profile``, or an empty string if none is set."""
     try:
         return boto3.Session(profile_name=profile or None).region_name or ""
     except BotoCoreError:
@@ -47,7 +47,7 @@ def region_of(profile: str = "") -> str:
 
 
 def code_of(error: Exception) -> str:
-    """What AWS calls the failure, for instance ``ThrottlingException``; else the type's name."""
+    """Return the AWS error code, such as ``ThrottlingException``, or else the exception's type name."""
     if isinstance(error, ClientError):
         return str(error.response.get("Error", {}).get("Code", "unknown"))
     return type(error).__name__

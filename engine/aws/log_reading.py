@@ -1,8 +1,8 @@
-"""How far a log group of CloudWatch has been read, and what to ask it next (pure).
+"""Read position in a CloudWatch log group, and the next request to send. No I/O.
 
-``FilterLogEvents`` gives pages of up to 10,000 events, which may be empty although more follow, and
-an event may become visible a while after its time (CloudWatch Logs API reference). So a span of time
-is read page by page to its end, however many questions that takes, and the next span overlaps it.
+``FilterLogEvents`` returns pages of up to 10,000 events. A page may be empty although more follow,
+and an event may become visible some time after its timestamp (CloudWatch Logs API reference). Each
+time range is therefore read to its last page, and the next range overlaps it.
 """
 
 from collections.abc import Mapping
@@ -11,33 +11,33 @@ from typing import Any
 __all__ = ["LATE_MS", "MAX_BACK_MS", "MAX_SEEN", "LogReading"]
 
 MAX_BACK_MS = 600_000
-"""After an outage at most this much is asked for."""
+"""Maximum time range that is requested after an outage."""
 LATE_MS = 60_000
-"""Events may become visible this much after their time."""
+"""How long after its timestamp an event may become visible."""
 MAX_SEEN = 500_000
-"""Events remembered at most, some 50 MB: a minute of 8,000 lines a second."""
+"""Maximum number of event IDs kept for deduplication: about 50 MB, or a minute at 8,000 lines/s."""
 
 
 class LogReading:
-    """One group's reader."""
+    """The read position in one log group."""
 
     def __init__(self, group: str) -> None:
         self._group = group
         self._read_to_ms = 0
         self._span_ms = (0, 0)
-        """What is being read."""
+        """The time range that is being read."""
         self._token = ""
-        """Where its next page is; empty at its end."""
+        """Token of the next page. Empty after the last page."""
         self._seen: dict[str, int] = {}
-        """Times of the events that were told and may be met again, by id."""
+        """Timestamps, by event ID, of events that were returned and may appear again."""
 
     @property
     def has_more(self) -> bool:
-        """Whether there are more pages of what is being read."""
+        """Whether the current time range has more pages."""
         return bool(self._token)
 
     def question(self, now_ms: int) -> dict[str, Any]:
-        """What to ask ``FilterLogEvents`` now; the same again until it is answered."""
+        """Return the arguments for ``FilterLogEvents``. Pass the response to ``news_in`` to advance."""
         if not self._token:
             begin_ms = max(self._read_to_ms - LATE_MS, now_ms - MAX_BACK_MS)
             self._span_ms = (begin_ms, now_ms)
@@ -47,7 +47,7 @@ class LogReading:
         return {**asked, "nextToken": self._token} if self._token else asked
 
     def news_in(self, page: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """The events of an answer that were not told before."""
+        """Return the events in ``page`` that were not returned before, and advance the position."""
         news = []
         for event in page.get("events", ()):
             identity = str(event.get("eventId"))
@@ -62,5 +62,5 @@ class LogReading:
         return news
 
     def forget_page(self) -> None:
-        """Read from the beginning of the span again: the service no longer knows the page."""
+        """Drop the page token, which CloudWatch no longer accepts, and read the time range again."""
         self._token = ""

@@ -1,7 +1,8 @@
-"""Heartbeat of the engine, and whether a quorum decides, told to AWS (a shell).
+"""Publishing of the engine's heartbeat and the quorum status to AWS.
 
-The health page reads the heartbeat in the state table; alarms watch the metrics. Both are about now, so what
-could not be told is not told later. Where it runs, the task's own variables say.
+The health check reads the heartbeat from the state table, and alarms watch the CloudWatch metrics.
+Both describe the present, so a value that could not be sent is dropped. The task's environment
+variables identify the deployment.
 """
 
 import asyncio
@@ -26,36 +27,39 @@ __all__ = [
 ]
 
 NAMESPACE = "IncidentCommander"
-"""Of our own metrics; the engine's role may write no other."""
+"""CloudWatch namespace of our metrics. The engine's role cannot write to any other."""
 HEARTBEAT = "Heartbeat"
-"""A metric: 1, every minute."""
+"""Name of a metric that is published with the value 1 every minute."""
 QUORUM_MISSING = "QuorumMissing"
-"""A metric: 1 while fewer agents than a quorum answer, else 0."""
+"""Name of a metric that is 1 while fewer agents than a quorum respond, and 0 otherwise."""
 HEARTBEAT_KEY = "heartbeat/engine"
-"""The item of the state table that says when the engine was last heard of."""
+"""Key of the state table item that holds the time of the engine's last heartbeat."""
 CLUSTER = "cluster"
-"""Of that item: the founding's digest, hexadecimal."""
+"""Attribute of the heartbeat item: the genesis digest in hexadecimal."""
 CERTIFICATE = "certificate"
-"""And by which certificate those know the engine who come with a screen: PEM; none where it lets nobody in."""
+"""Attribute of the heartbeat item: the PEM certificate by which UI clients verify the engine.
+
+It is absent if the engine accepts no remote clients.
+"""
 BEAT_EVERY_S = 15.0
-"""The health check takes 60 s of silence for the engine's end."""
+"""The health check considers the engine dead after 60 s without a heartbeat."""
 MEASURE_EVERY_S = 60.0
-"""An alarm looks once a minute."""
+"""Alarms are evaluated once a minute."""
 STARTING_S = 300.0
-"""So long a swarm without a quorum is one that starts: an alarm would take its deployment back."""
+"""A missing quorum is not reported this long after startup: an alarm would roll back the deployment."""
 
 
 class Home(NamedTuple):
-    """The environment that an engine runs in."""
+    """The AWS environment that an engine is deployed in."""
 
     environment: str
     table: str
-    """The state table."""
+    """Name of the DynamoDB state table."""
     build: str
 
 
 def home_in(variables: Mapping[str, str]) -> Home | None:
-    """The environment that a process's variables name; None where it is not a task of ours."""
+    """Return the environment that ``variables`` describe, or None outside our ECS tasks."""
     environment, table = variables.get("IC_ENVIRONMENT", ""), variables.get("IC_STATE_TABLE", "")
     if not environment or not table:
         return None
@@ -63,7 +67,7 @@ def home_in(variables: Mapping[str, str]) -> Home | None:
 
 
 class MetricsPublisher:
-    """Tells AWS how the swarm is, as long as the engine lives."""
+    """Publishes the swarm's health to AWS while the engine runs."""
 
     def __init__(
         self,
@@ -74,9 +78,11 @@ class MetricsPublisher:
         rng: random.Random,
         identity: Callable[[], Mapping[str, str]] = dict,
     ) -> None:
-        """Ask ``quorum`` whether enough agents answer to decide; None while nobody knows yet.
+        """Set up the publisher.
 
-        ``identity`` says by what others know this engine: ``CLUSTER`` and ``CERTIFICATE``.
+        ``quorum`` returns whether enough agents respond to reach a decision, or None if that is not
+        known yet. ``identity`` returns the attributes that identify this engine: ``CLUSTER`` and
+        ``CERTIFICATE``.
         """
         self.circuits = {"state": Circuit(), "metrics": Circuit()}
         self._home = home
@@ -90,7 +96,7 @@ class MetricsPublisher:
         self._has_decided = False
 
     async def run(self) -> None:
-        """Tell until cancelled."""
+        """Publish the heartbeat and the metrics until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._again(self.beat, self.circuits["state"], BEAT_EVERY_S))
             tasks.create_task(self._again(self.measure, self.circuits["metrics"], MEASURE_EVERY_S))
@@ -103,7 +109,7 @@ class MetricsPublisher:
             await asyncio.sleep(every_s if told else max(0.01, circuit.wait_s(self._now_s())))
 
     async def beat(self) -> bool:
-        """Write when the engine was alive, and of which build it is; whether that went well."""
+        """Write the current time and the engine's build to the state table. Return True on success."""
         item = {
             "key": {"S": HEARTBEAT_KEY},
             "at_ms": {"N": str(self._clock.unix_ms())},
@@ -113,7 +119,7 @@ class MetricsPublisher:
         return await self._tell(self.circuits["state"], self._put_item, item)
 
     async def measure(self) -> bool:
-        """Write the metrics; whether that went well."""
+        """Publish the CloudWatch metrics. Return True on success."""
         values = {HEARTBEAT: 1.0}
         quorum = self._quorum()
         self._has_decided |= quorum is True
@@ -133,7 +139,7 @@ class MetricsPublisher:
         circuit.answered()
         return True
 
-    # --- in a thread of its own -------------------------------------------------------------------
+    # --- called in a worker thread ----------------------------------------------------------------
 
     def _put_item(self, item: Mapping[str, object]) -> None:
         self._client("dynamodb").put_item(TableName=self._home.table, Item=item)

@@ -1,4 +1,4 @@
-"""Asks AWS which run of a service is live; every call here blocks."""
+"""Lookup of each service's live instance in AWS. All calls block."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, assert_never
@@ -21,45 +21,51 @@ from engine.aws.bindings import (
 from engine.aws.clients import AWS_ERRORS, Client
 
 MOST_DESCRIBED = 100
-"""Tasks of one DescribeTasks request (API reference)."""
+"""Maximum number of tasks in one DescribeTasks request (API reference)."""
 MOST_STOPPED = 1_000
-"""Tasks looked through; ECS remembers an hour, in which a service that cannot start has hundreds."""
+"""Maximum number of tasks to list.
+
+ECS keeps stopped tasks for an hour, in which a service that cannot start creates hundreds.
+"""
 MOST_BY_NAME = 3
-"""ECS services that one look asks for by name. An account has 20 ListTasks and DescribeTasks a second
-("Request throttling for the Amazon ECS API"), and each process of the swarm sees for itself."""
+"""Maximum number of ECS services that one poll looks up by name.
+
+An account allows 20 ListTasks and DescribeTasks calls a second ("Request throttling for the Amazon
+ECS API"), and each process of the swarm polls separately.
+"""
 
 
 class Fleet(NamedTuple):
-    """What one look at all services told."""
+    """The result of one poll of all services."""
 
     runs: dict[str, Run | None]
-    """The live run of a service, or the last one; None where there is none."""
+    """By service: its live instance, else its last one, or None if there is none."""
     refused: dict[str, Exception]
-    """Why nothing is known of the others."""
+    """By service: the error that prevented its lookup."""
 
 
 class Runs:
-    """What is live, by binding."""
+    """Finds the live AWS instance for a binding."""
 
     def __init__(self, client: Callable[[str], Client]) -> None:
-        """Make clients with ``client`` when they are first needed."""
+        """Use ``client`` to create each AWS client on first use."""
         self._make = client
         self._clients: dict[str, Client] = {}
         self._known: dict[EcsService, Run | None] = {}
-        """The newest run that ``fleet`` found; None where there never was one."""
+        """The newest instance that ``fleet`` found for each service, or None if it never had one."""
         self._turn = 0
 
     def client(self, service: str) -> Client:
-        """The client of one AWS service, made once."""
+        """Return the cached client for an AWS service."""
         if service not in self._clients:
             self._clients[service] = self._make(service)
         return self._clients[service]
 
     def live(self, binding: Binding) -> Run | None:
-        """The run that is live now, or the last one; None where there is none.
+        """Return the live instance, else the last one, or None if there is none.
 
         Raises:
-            BotoCoreError, ClientError: AWS cannot be asked.
+            BotoCoreError, ClientError: The AWS request failed.
         """
         match binding:
             case EcsService():
@@ -76,18 +82,18 @@ class Runs:
                 assert_never(binding)
 
     def group(self, binding: AutoScalingGroup) -> Mapping[str, Any]:
-        """An Auto Scaling group with its instances; empty where there is none."""
+        """Return an Auto Scaling group with its instances, or an empty mapping if it does not exist."""
         found = self.client("autoscaling").describe_auto_scaling_groups(
             AutoScalingGroupNames=[binding.group]
         )["AutoScalingGroups"]
         return dict(found[0]) if found else {}
 
     def tasks(self, binding: EcsService, status: str) -> list[Mapping[str, Any]]:
-        """The tasks of an ECS service whose desired status is ``status``."""
+        """Return the tasks of an ECS service whose desired status is ``status``."""
         return self.described(binding.cluster, self.task_arns(binding, status))
 
     def task_arns(self, binding: EcsService, status: str) -> list[str]:
-        """The names of the tasks of an ECS service whose desired status is ``status``."""
+        """Return the ARNs of an ECS service's tasks whose desired status is ``status``."""
         pages = (
             self.client("ecs")
             .get_paginator("list_tasks")
@@ -101,20 +107,20 @@ class Runs:
         return [arn for page in pages for arn in page["taskArns"]]
 
     def described(self, cluster: str, arns: Sequence[str]) -> list[Mapping[str, Any]]:
-        """The tasks ``arns``; those that ECS has forgotten are left out."""
+        """Describe the tasks ``arns``. Tasks that ECS no longer has are omitted."""
         ecs, found = self.client("ecs"), []
         for first in range(0, len(arns), MOST_DESCRIBED):
             part = list(arns[first : first + MOST_DESCRIBED])
             found += ecs.describe_tasks(cluster=cluster, tasks=part)["tasks"]
         return found
 
-    # --- all at once ------------------------------------------------------------------------------
+    # --- polling all services at once -------------------------------------------------------------
 
     def fleet(self, bindings: Mapping[str, Binding]) -> Fleet:
-        """The live runs of all services; a refused question costs only what it was about.
+        """Return the live instances of all services. A failed request affects only its own services.
 
-        One question tells of a hundred ECS services while their tasks go on running. Only where one
-        has ended is another looked for.
+        One request covers a hundred ECS services as long as their tasks keep running. A replacement
+        is looked up only for a task that has stopped.
         """
         fleet = Fleet({}, {})
         clusters: dict[str, dict[str, EcsService]] = {}
@@ -138,7 +144,7 @@ class Runs:
         return name not in fleet.refused and (run is None or not run.alive)
 
     def _follow(self, cluster: str, services: Mapping[str, EcsService], fleet: Fleet) -> None:
-        """Ask what became of the tasks that are known."""
+        """Refresh the status of the tasks that are already known."""
         known = [(name, it, run) for name, it in services.items() if (run := self._known.get(it))]
         for first in range(0, len(known), MOST_DESCRIBED):
             part = known[first : first + MOST_DESCRIBED]
@@ -154,7 +160,7 @@ class Runs:
                 fleet.runs[name] = self._known[binding] = now
 
     def _search(self, cluster: str, gone: Mapping[str, EcsService], fleet: Fleet) -> None:
-        """Look for the tasks that took the place of those that ended."""
+        """Find the tasks that replaced the stopped ones."""
         names, by_service = list(gone), None
         try:
             if len(names) > MOST_BY_NAME:
@@ -168,11 +174,11 @@ class Runs:
             for name in names:
                 self._find(name, gone[name], by_service, fleet)
         for name in fleet.refused:
-            # That the known task has ended does not tell that there is no other.
+            # The known task has stopped, but a replacement may exist.
             fleet.runs.pop(name, None)
 
     def _all_tasks(self, cluster: str) -> dict[str, list[Mapping[str, Any]]] | None:
-        """The running tasks of a cluster by service; None where it has more than one page of them."""
+        """Return a cluster's running tasks by service, or None if they exceed one page."""
         page = self.client("ecs").list_tasks(cluster=cluster)
         if page.get("nextToken"):
             return None

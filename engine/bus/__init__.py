@@ -1,1 +1,1 @@
-"""The bus between processes: in memory, and over NATS. Trusted for nothing."""
+"""The message bus between processes, in memory or over NATS. The bus is untrusted."""

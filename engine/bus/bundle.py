@@ -1,8 +1,8 @@
-"""What is published in one turn of the loop, as few messages of the bus: pure.
+"""Bundling of the payloads of one event loop iteration into few bus messages. No I/O.
 
-A replica that takes eight batches through their phases says several things to the same peers
-in one turn; each message of the bus costs its client more than the bytes do. Order holds within a
-subject. Nothing is trusted that comes in: a bundle is bounded in bytes and in payloads.
+A replica with eight batches in flight sends several payloads to the same peers in one iteration,
+and the client's cost per message exceeds its cost for the bytes. Order is preserved within a
+subject. Incoming bundles are untrusted, and are limited in bytes and in payloads.
 """
 
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ import msgspec
 from engine.codec import Malformed, encode
 
 MOST_BYTES = 64 << 10
-"""Payloads in one bundle together; a longer one goes alone."""
+"""Maximum total size of the payloads in one bundle. A larger payload is sent alone."""
 MOST_PAYLOADS = 256
 
 _decoder = msgspec.msgpack.Decoder(
@@ -22,16 +22,16 @@ _decoder = msgspec.msgpack.Decoder(
 
 
 class Bundles:
-    """Payloads that wait for the end of the turn, by subject."""
+    """Payloads, by subject, that are queued until the end of the event loop iteration."""
 
     def __init__(self, most_bytes: int) -> None:
-        """Keep ``most_bytes`` at most."""
+        """Queue at most ``most_bytes`` bytes."""
         self._most_bytes = most_bytes
         self._bytes = 0
         self._waiting: dict[str, list[bytes]] = {}
 
     def put(self, subject: str, payload: bytes) -> bool:
-        """Keep a payload; False when too much waits already."""
+        """Queue a payload. Return False if the queue is full."""
         if self._bytes + len(payload) > self._most_bytes:
             return False
         self._bytes += len(payload)
@@ -43,7 +43,7 @@ class Bundles:
         return True
 
     def take(self) -> Iterator[tuple[str, int, bytes]]:
-        """Each subject with the payloads of one message and how many they are; none is left."""
+        """Empty the queue, yielding the subject, payload count and encoded bundle of each message."""
         waiting, self._waiting, self._bytes = self._waiting, {}, 0
         for subject, payloads in waiting.items():
             first = size = 0
@@ -59,10 +59,10 @@ class Bundles:
 
 
 def unbundled(data: bytes) -> tuple[bytes, ...]:
-    """The payloads of one message, in order.
+    """Return the payloads of one bundle, in order.
 
     Raises:
-        Malformed: it is no bundle, or holds more than ``MOST_PAYLOADS``.
+        Malformed: The data is not a bundle, or has more than ``MOST_PAYLOADS`` payloads.
     """
     try:
         payloads: tuple[bytes, ...] = _decoder.decode(data)

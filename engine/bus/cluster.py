@@ -1,8 +1,8 @@
-"""One server of a bus that has several: it waits for everybody's key, then becomes a NATS server.
+"""Startup of one server of a NATS cluster: wait for every member's key, then exec the server.
 
-Who may say what follows from the genesis and from the keys that each process showed, so every server
-works out the same by itself, and none of it is secret. Among themselves the servers share a password,
-in a folder that they alone can open.
+Permissions are derived from the genesis and from each process's public key. None of that is secret,
+so every server computes the same configuration independently. The servers authenticate to each
+other with a shared password, stored in a directory that only they can open.
 """
 
 import os
@@ -36,31 +36,31 @@ __all__ = ["Place", "become_server", "members_of", "prepare_server"]
 
 @dataclass(frozen=True)
 class Place:
-    """Where one server of the bus stands."""
+    """The name and network addresses of one bus server."""
 
     name: str
     clients: Address
-    """Where processes of the swarm reach it."""
+    """The address to which the swarm's processes connect."""
     servers: Address
-    """Where the other servers reach it."""
+    """The address to which the other servers connect."""
     others: tuple[Address, ...]
-    """Where it reaches them; it may be among them itself."""
+    """The addresses of the other servers. This server's own address may be included."""
     cluster: str
 
 
 def members_of(genesis: Genesis) -> tuple[str, ...]:
-    """Whose keys the servers need: whoever speaks in this cluster, and the engine."""
+    """Return the names whose keys the servers need: the agents, the actuator and the engine."""
     return (*(member.id for member in genesis.agents), ACTUATOR, ENGINE)
 
 
 async def prepare_server(
     paths: RunPaths, place: Place, within_s: float = APART_WAIT_S
 ) -> tuple[str, ...]:
-    """How to start the server at ``place``, once the cluster is founded and every key is there.
+    """Wait for the genesis and all keys, write the server's configuration and return its command line.
 
     Raises:
-        ServerMissing: there is no NATS server on this machine.
-        Malformed: a file is wrong, or did not come in time.
+        ServerMissing: NATS is not installed on this machine.
+        Malformed: A file is invalid or did not appear in time.
     """
     log_to_stderr(place.name)
     binary = nats_server()
@@ -102,17 +102,17 @@ async def prepare_server(
 
 
 def become_server(argv: Sequence[str]) -> None:
-    """Go on as the server itself: whoever started this process ends and watches that one."""
+    """Replace this process with the server, so that the parent supervises the server directly."""
     log.info("bus_server_starts", command=shlex.join(argv))
     os.execv(argv[0], list(argv))  # noqa: S606 - no shell, our own binary
 
 
 def _shared_password(path: Path) -> str:
-    """What the servers know each other by; the first of them makes it up."""
+    """Return the password that the servers share. The first server generates it."""
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     replace_file(scratch, secrets.token_urlsafe(32), mode=PRIVATE)
     try:
-        # Fails where there is one already: of two who come at once, one is the first.
+        # The link fails if the file exists, so only one of two concurrent servers wins.
         os.link(scratch, path)
     except FileExistsError:
         pass

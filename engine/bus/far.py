@@ -1,7 +1,7 @@
-"""How the bus is reached from other machines: an own port of each server, by TLS and with a key for each caller.
+"""Bus access from other machines: each server has a separate TLS port, and each client has a key.
 
-Processes of the engine's machine go on as they did, with passwords that open nothing from outside. Where other
-machines have servers too, all of them are one bus: whoever loses one goes to the next.
+Processes on the engine's machine use passwords, which are not accepted remotely. If other machines
+also run servers, all servers form one cluster, and a client fails over to the next one.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -20,51 +20,51 @@ __all__ = ["Far", "Member", "Server", "far_of", "parts_of", "write_far"]
 MAX_BYTES = 4 << 20
 ANYWHERE = "0.0.0.0"  # noqa: S104 -- where a router or a container stands before us
 CLUSTER = "swarm"
-"""What the servers call themselves together."""
+"""Name of the NATS cluster."""
 
 
 class Member(msgspec.Struct, frozen=True):
-    """Who may come in from elsewhere."""
+    """A client that may connect from another machine."""
 
     key: str
-    """The public half of his key to the bus."""
+    """The client's public bus key."""
     post: Post | None = None
-    """What he does; None for an agent."""
+    """The client's role, or None for an agent."""
 
 
 class Server(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """One server of the bus, as others see it."""
+    """The public addresses and the certificate of one bus server."""
 
     callers: str
-    """``HOST:PORT`` where processes of the swarm come in."""
+    """The ``HOST:PORT`` to which the swarm's processes connect."""
     servers: str
-    """And where the other servers do."""
+    """The ``HOST:PORT`` to which the other servers connect."""
     certificate: str
-    """PEM, by which both know it."""
+    """The PEM certificate by which clients and other servers verify this server."""
 
 
 class Far(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The bus as it is reached from other machines; without a server it is not."""
+    """Configuration of remote bus access. With no servers, remote access is off."""
 
     servers: tuple[Server, ...] = ()
-    """The engine's own first."""
+    """The servers, starting with the engine's own."""
     members: Mapping[str, Member] = {}
     password: str = ""
-    """By which the servers know each other."""
+    """The password with which the servers authenticate to each other."""
 
     @property
     def urls(self) -> tuple[str, ...]:
-        """Where processes come in."""
+        """The URLs to which clients connect."""
         return tuple(f"wss://{it.callers}" for it in self.servers)
 
     @property
     def certificates(self) -> str:
-        """Of all servers, as one PEM text."""
+        """The certificates of all servers as one PEM text."""
         return "".join(it.certificate for it in self.servers)
 
 
 def far_of(paths: RunPaths) -> Far:
-    """What was written last for the run or the place at ``paths``."""
+    """Return the remote bus configuration in the data directory, or an empty one if it is unreadable."""
     try:
         data = bytes_in(paths.bus / "far.json", MAX_BYTES, "start the engine anew")
         return msgspec.json.decode(data, type=Far)
@@ -73,7 +73,7 @@ def far_of(paths: RunPaths) -> Far:
 
 
 def write_far(paths: RunPaths, far: Far) -> None:
-    """Keep ``far`` for the next start too, and what a server reads of it."""
+    """Save ``far`` for later starts, and write the certificate file that the server reads."""
     replace_file(paths.bus / "far.json", msgspec.json.encode(far), mode=PRIVATE)
     replace_file(paths.bus / "servers.pem", far.certificates)
 
@@ -85,14 +85,14 @@ def parts_of(
     files: tuple[str, str],
     is_here: Callable[[str], bool],
 ) -> Mapping[str, Any]:
-    """What the server ``own`` of the bus ``far`` has in its configuration for other machines.
+    """Return the sections of the NATS configuration that let other machines reach the server ``own``.
 
     Args:
-        paths: of the run or the place that it belongs to.
-        far: the whole bus.
-        own: None for a server that others cannot reach.
-        files: of its certificate and key.
-        is_here: whether a host is an address of this machine; where it is not, all addresses are listened at.
+        paths: The data directory of the instance or node that runs the server.
+        far: The remote bus configuration.
+        own: This server, or None if it is not reachable remotely.
+        files: The paths of the server's certificate and key.
+        is_here: Checks whether a host is a local address. If not, the server listens on all addresses.
     """
     if own is None:
         return {}

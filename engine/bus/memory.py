@@ -1,4 +1,4 @@
-"""The bus within one process: what tests and simulations use, bounded like the real one."""
+"""In-process bus for tests and simulations. Its queue is bounded like that of the real bus."""
 
 import asyncio
 from collections import deque
@@ -7,20 +7,19 @@ from engine.bus.subjects import matches
 from engine.ports import Handler
 
 MOST_WAITING = 4096
-"""Messages said in one turn of the loop; the newest above that are dropped."""
+"""Maximum number of messages per event loop iteration. Further messages are dropped."""
 
 
 class MemoryBus:
-    """Delivers to every matching subscription, in order; made within a running event loop."""
+    """Delivers messages in order to every matching subscription. Create it in a running event loop."""
 
     def __init__(self) -> None:
-        """Start without subscriptions."""
         self._subscriptions: list[tuple[str, Handler]] = []
         self._waiting: deque[tuple[str, bytes]] = deque()
         self._dropped = 0
 
     async def publish(self, subject: str, payload: bytes) -> None:
-        """Send ``payload`` to whoever subscribes to ``subject`` now; lost when nobody does."""
+        """Send ``payload`` to the current subscribers of ``subject``. Without any, it is lost."""
         if len(self._waiting) >= MOST_WAITING:
             self._dropped += 1
             return
@@ -29,7 +28,7 @@ class MemoryBus:
         self._waiting.append((subject, payload))
 
     def _deliver(self) -> None:
-        # What a handler's publication adds meanwhile is delivered in the next turn.
+        # Messages that a handler publishes are delivered in the next loop iteration.
         waiting, self._waiting = self._waiting, deque()
         for subject, payload in waiting:
             for pattern, handler in list(self._subscriptions):
@@ -37,12 +36,12 @@ class MemoryBus:
                     handler(subject, payload)
 
     async def subscribe(self, subject: str, handler: Handler) -> None:
-        """Call ``handler`` for each message, in order, as it comes."""
+        """Call ``handler`` for each message on ``subject``, in order of arrival."""
         self._subscriptions.append((subject, handler))
 
     @property
     def dropped(self) -> int:
-        """Messages dropped so far because too many waited."""
+        """Number of messages dropped because the queue was full."""
         return self._dropped
 
     async def close(self) -> None:

@@ -1,4 +1,4 @@
-"""The bus over NATS: reconnects for ever, holds little back, counts what is lost."""
+"""The NATS bus client. It reconnects forever, has small buffers and counts dropped messages."""
 
 import asyncio
 import re
@@ -23,19 +23,19 @@ if TYPE_CHECKING:
     import ssl
 
 RECONNECT_WAIT_S = 0.1
-"""Between two attempts; a server that restarts takes some 50 ms to listen again."""
+"""Wait between connection attempts. A restarting server takes about 50 ms to listen again."""
 PENDING_BYTES = 4 << 20
-"""What is kept while the server is away; the rest is dropped and the replicas send it again."""
+"""Maximum bytes buffered while disconnected. The rest is dropped, and the replicas resend it."""
 PENDING_MESSAGES = 1024
-"""Most messages that wait for one handler; with one subscription a peer, nobody crowds out another."""
+"""Maximum messages queued per handler. With one subscription per peer, no peer starves another."""
 SUBSCRIPTION_BYTES = 8 << 20
-"""Most bytes that wait for one handler."""
+"""Maximum bytes queued per handler."""
 FAR_PING_S = 3
-"""A machine that has gone ends no connection: after two such pauses another server is asked."""
+"""A dead machine does not close its connections. After two missed pings the client fails over."""
 TELL_AGAIN_S = 10.0
-"""Between two words about the same error."""
+"""Minimum interval between two log messages about the same error."""
 MOST_TOLD = 16
-"""Errors of which it is remembered when they were told."""
+"""Maximum number of distinct errors whose last log time is kept."""
 _TLS_CONTEXT = re.compile(r" ssl:<[^>]*>")
 """aiohttp puts the ``repr`` of the TLS context into its connection errors."""
 
@@ -43,21 +43,21 @@ log = structlog.get_logger()
 
 
 class BusCredential(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How one user reaches the bus; in a file that only its owner can read."""
+    """One user's bus address and credentials, stored in a file that only its owner can read."""
 
     url: str
-    """Of the server; of several, with commas."""
+    """The server's URL, or several URLs separated by commas."""
     user: str
     password: str
     certificate: str = ""
-    """Of servers on other machines, as PEM: they know the key that lies beside this file, and no password."""
+    """PEM certificates of remote servers. They accept the key next to this file instead of a password."""
 
 
 def read_credential(path: Path) -> BusCredential:
-    """The credential in a file.
+    """Read a bus credential from ``path``.
 
     Raises:
-        Malformed: the file is missing, readable by others, or holds something else.
+        Malformed: The file is missing, readable by other users, or invalid.
     """
     try:
         data, mode = path.read_bytes(), path.stat().st_mode
@@ -72,7 +72,7 @@ def read_credential(path: Path) -> BusCredential:
 
 
 class NatsBus:
-    """One user's connection; see ``connect``."""
+    """One user's connection to the NATS bus. Create it with ``connect``."""
 
     def __init__(self, client: NatsClient, user: str) -> None:
         """Wrap a client that ``connect`` will open."""
@@ -84,16 +84,16 @@ class NatsBus:
         self._told_s: dict[str, float] = {}
         self._leaves = False
         self._credential: Path | None = None
-        """Where the servers on other machines stand, which may change."""
+        """The credential file that lists the remote servers. The list may change."""
         self._found: BusCredential | None = None
         self._trust: ssl.SSLContext | None = None
 
     @classmethod
     async def connect(cls, credential: Path) -> "NatsBus":
-        """A connection for the user of the file ``credential``; waits until there is a server.
+        """Connect with the credential file ``credential``, waiting until a server is available.
 
         Raises:
-            Malformed: the file cannot be used.
+            Malformed: The file cannot be used.
         """
         found = read_credential(credential)
         if found.certificate:
@@ -110,9 +110,9 @@ class NatsBus:
     async def enter(
         cls, servers: Sequence[str], user: str, key: BusKey, certificate: str = ""
     ) -> "NatsBus":
-        """A connection to one of ``servers`` that ``key`` opens, and to another when that one goes.
+        """Connect to one of ``servers`` with ``key``, and fail over to another if it goes down.
 
-        Waits until there is one that knows the key. With a ``certificate``, as PEM, by TLS.
+        Waits until a server accepts the key. Uses TLS if a PEM ``certificate`` is given.
         """
         bus = cls(NatsClient(), user)
         await bus._enter(servers, key, certificate)
@@ -127,13 +127,13 @@ class NatsBus:
         await self._open(servers, proof)
 
     def _look_for_servers(self) -> None:
-        """Try those too that were written down since: one may have come, or have another address."""
+        """Reread the credential file and add any new server addresses to the pool."""
         if self._credential is None or self._trust is None or self._client.is_closed:
             return
         try:
             found = read_credential(self._credential)
         except Malformed:
-            return  # Whoever writes it anew says what is wrong.
+            return  # The process that rewrites the file reports the error.
         if found == self._found:
             return
         self._found = found
@@ -141,7 +141,7 @@ class NatsBus:
         known = [it.uri.geturl() for it in self._client.server_pool]
         self._client.set_server_pool([*dict.fromkeys([*known, *found.url.split(",")])])
 
-    # Any: what the library takes as keywords.
+    # Any: the keyword arguments of nats-py.
     async def _open(self, servers: Sequence[str], proof: dict[str, Any]) -> None:
         options: dict[str, Any] = {
             "name": self._user,
@@ -160,7 +160,8 @@ class NatsBus:
         try:
             await asyncio.shield(connecting)
         except BaseException:
-            # The library takes a cancellation for one of its own while it gives up a server.
+            # While nats-py is abandoning a server, it mistakes a cancellation for its own and
+            # ignores it.
             while not connecting.done():
                 connecting.cancel()
                 await asyncio.wait({connecting}, timeout=RECONNECT_WAIT_S)
@@ -168,14 +169,14 @@ class NatsBus:
             raise
 
     async def publish(self, subject: str, payload: bytes) -> None:
-        """Send ``payload`` to whoever subscribes to ``subject`` now; lost when nobody does."""
+        """Send ``payload`` to the current subscribers of ``subject``. Without any, it is lost."""
         if not self._bundles.put(subject, payload):
             self._lost(subject, 1, "too much waits to be sent")
         if self._sending is None or self._sending.done():
             self._sending = asyncio.create_task(self._send())
 
     async def _send(self) -> None:
-        """Send what was published in this turn of the loop, and what comes while it is sent."""
+        """Send the queued payloads, including those that are published in the meantime."""
         while self._bundles:
             for subject, payloads, data in self._bundles.take():
                 try:
@@ -188,10 +189,10 @@ class NatsBus:
         log.debug("publish_lost", subject=subject, payloads=payloads, why=why)
 
     async def flush(self) -> None:
-        """Return once the server has what was published.
+        """Wait until the server has received everything that was published.
 
         Raises:
-            OSError: the server is away.
+            OSError: The server is unreachable.
         """
         try:
             await self._sent()
@@ -200,7 +201,7 @@ class NatsBus:
             raise ConnectionError(f"bus: {error}") from None
 
     async def subscribe(self, subject: str, handler: Handler) -> None:
-        """Call ``handler`` for each message, in order, as it comes."""
+        """Call ``handler`` for each message on ``subject``, in order of arrival."""
 
         async def hand_on(message: Msg) -> None:
             try:
@@ -221,26 +222,26 @@ class NatsBus:
 
     @property
     def dropped(self) -> int:
-        """Messages dropped so far: too many waiting, or no server for too long.
+        """Number of messages dropped because a queue was full or the server was unreachable too long.
 
-        What came in and found its queue full counts by message of the bus, not by payload.
+        An incoming bundle that is dropped counts as one, however many payloads it has.
         """
         return self._dropped
 
     @property
     def connected(self) -> bool:
-        """Whether there is a server right now."""
+        """Whether the client is connected to a server."""
         return self._client.is_connected
 
     async def close(self) -> None:
-        """Stop all subscriptions and leave."""
+        """Stop all subscriptions and disconnect."""
         self._leaves = True
         await self._sent()
         await self._client.close()
 
     async def _sent(self) -> None:
         if self._sending is not None:
-            # Whoever gives up waiting does not take back what he said.
+            # Cancelling this wait must not cancel the send.
             await asyncio.wait({self._sending})
 
     async def _failed(self, error: Exception) -> None:
@@ -248,7 +249,7 @@ class NatsBus:
             self._dropped += 1
             return
         self._look_for_servers()
-        # A server that refuses a password says so at each attempt, ten times a second.
+        # A server that rejects the password causes this error on every attempt, ten times a second.
         why, now_s = (
             _TLS_CONTEXT.sub("", str(error)) or type(error).__name__,
             asyncio.get_running_loop().time(),
@@ -269,11 +270,11 @@ class NatsBus:
 
 
 async def reach_bus(paths: RunPaths, user: str, servers: Sequence[str] = ()) -> NatsBus:
-    """The bus of the run at ``paths`` for ``user``: the one at ``servers``, or else the engine's own.
+    """Connect ``user`` to the bus at ``servers``, or by default to the engine's own bus.
 
     Raises:
-        Malformed: the credential for the engine's own cannot be used.
-        KeyFileError: the key for those servers cannot be used.
+        Malformed: The credential for the engine's bus cannot be used.
+        KeyFileError: The key for ``servers`` cannot be used.
     """
     if not servers:
         return await NatsBus.connect(paths.bus_credential(user))
@@ -281,10 +282,10 @@ async def reach_bus(paths: RunPaths, user: str, servers: Sequence[str] = ()) -> 
 
 
 def show_bus_key(paths: RunPaths, user: str) -> None:
-    """Make ``user``'s key to a bus that others run, and show its servers the public half.
+    """Create ``user``'s key for an external bus, and publish its public key to the servers.
 
     Raises:
-        KeyFileError: there is a file that cannot be used.
+        KeyFileError: An existing key file cannot be used.
     """
     paths.make_private(paths.bus_key.parent)
     publish_bus_key(paths.bus_member(user), BusKey(paths.bus_key))

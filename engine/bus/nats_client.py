@@ -11,7 +11,7 @@ from nats.aio.client import Client, Srv
 __all__ = ["NatsClient"]
 
 CONNECT_TIMEOUT_S = 5.0
-"""For TCP, TLS and the WebSocket handshake with one server."""
+"""Timeout for the TCP, TLS and WebSocket handshakes with one server."""
 
 CANCEL_AGAIN_S = 0.05
 
@@ -30,7 +30,7 @@ class NatsClient(Client):
             await super()._connect_to_server(s)
 
     async def close(self) -> None:
-        """Close the connection, and drop the messages that no server can take any more."""
+        """Close the connection. If it is already down, drop the pending messages."""
         if not self.is_connected:
             # The library would write them to a WebSocket that is not open.
             self._pending, self._pending_data_size = [], 0
@@ -67,6 +67,7 @@ class NatsClient(Client):
     async def abandon(self) -> None:
         """Release everything after a ``connect`` that was cancelled."""
         await self.close()
-        # The library counts as closed as soon as it begins to give up a server, and closes nothing then.
+        # nats-py considers itself closed once it starts to abandon a server, and leaves the
+        # transport open.
         if self._transport is not None:
             self._transport.close()  # type: ignore[no-untyped-call]  # without types

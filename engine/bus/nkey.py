@@ -1,8 +1,8 @@
-"""A process's own key to a bus that others run: the server asks, the key answers, no password exists.
+"""NATS nkeys: passwordless authentication of a process to an external bus.
 
-NATS calls it an nkey: an Ed25519 key whose public half stands in the server's configuration. A server
-sends a nonce, whoever connects signs it. The key is made by its own process and serves nothing else, so
-that no answer to a server can ever pass for a vote.
+An nkey is an Ed25519 key whose public key is listed in the server's configuration. The server sends
+a nonce and the client signs it. Each process generates its own key and uses it for nothing else, so
+a signed nonce can never pass for a vote.
 """
 
 import base64
@@ -17,48 +17,48 @@ from engine.files import replace_file
 from engine.signing import Ed25519Signer
 
 _USER = 20 << 3
-"""The first byte of a user's key: it makes the text begin with U."""
+"""Prefix byte of a user nkey. It makes the encoded key start with U."""
 _TEXT = re.compile(r"U[A-Z2-7]{55}")
 
 __all__ = ["BusKey", "checked_bus_key", "publish_bus_key", "read_bus_key"]
 
 
 class BusKey:
-    """The private key in a file of its own."""
+    """A private nkey, stored in its own file."""
 
     def __init__(self, path: Path) -> None:
-        """Load the key at ``path``; made there, for its owner only, if it is new.
+        """Load the key at ``path``. If there is none, create one that only its owner can read.
 
         Raises:
-            KeyFileError: the file is readable by others or does not hold a key.
+            KeyFileError: The file is readable by other users or does not contain a key.
         """
         public = Ed25519Signer.load_or_create(path).public_key
         self._key = Ed25519PrivateKey.from_private_bytes(path.read_bytes())
         self.public = _text_of(public)
-        """The public half as servers write it."""
+        """The public key in NATS encoding."""
 
     def answer(self, nonce: str) -> bytes:
-        """What a server gets back for its ``nonce``: the signature in base64."""
+        """Sign the server's ``nonce`` and return the signature in base64."""
         return base64.b64encode(self._key.sign(nonce.encode()))
 
 
 def _text_of(public_key: bytes) -> str:
-    """A user's public key in the form of NATS: prefix, key and CRC-16/XMODEM in base 32."""
+    """Encode a user's public key for NATS: prefix, key and CRC-16/XMODEM in base 32."""
     body = bytes([_USER]) + public_key
     checksum = binascii.crc_hqx(body, 0).to_bytes(2, "little")
     return base64.b32encode(body + checksum).decode().rstrip("=")
 
 
 def publish_bus_key(path: Path, key: BusKey) -> None:
-    """Put the public half where the servers of the bus look for it."""
+    """Write the public key to ``path``, where the bus servers read it."""
     replace_file(path, key.public + "\n")
 
 
 def read_bus_key(path: Path) -> str:
-    """The public half in a file.
+    """Read a public nkey from ``path``.
 
     Raises:
-        Malformed: it holds something else.
+        Malformed: The file does not contain a valid key.
     """
     try:
         text = path.read_text().strip()
@@ -68,10 +68,10 @@ def read_bus_key(path: Path) -> str:
 
 
 def checked_bus_key(text: str, where: str) -> str:
-    """``text``, which stands ``where``, if it is the public half of a key to the bus.
+    """Return ``text`` if it is a valid public nkey. ``where`` names its source in errors.
 
     Raises:
-        Malformed: it is not: a server with such a user would not start.
+        Malformed: The key is invalid. A server configured with it would not start.
     """
     if not _TEXT.fullmatch(text):
         raise Malformed(f"{where}: no key to the bus; remove it and start its process anew")

@@ -1,6 +1,7 @@
-"""The NATS server of a run: loopback only, one user each, who may publish only under its own name.
+"""Configuration of an instance's NATS server.
 
-The server is trusted for nothing but delivery; what it denies here only spares the others noise.
+The server listens on loopback. Each process has its own user, which may publish only under its own
+name. The server is trusted only to deliver messages: its permissions merely reduce noise.
 """
 
 import asyncio
@@ -26,32 +27,32 @@ from engine.stream.access import is_loopback
 from engine.stream.certificates import own_certificate, read_pem
 
 MAX_PAYLOAD = 2 << 20
-"""Bytes of one message: a frame of 1 MiB and its envelope."""
+"""Maximum message size in bytes: a 1 MiB frame plus its envelope."""
 MAX_WAITING = 16 << 20
-"""Bytes that may wait for one connection before the server closes it."""
+"""Maximum bytes queued for one connection before the server closes it."""
 OPERATORS = ("operator",)
 CERTIFICATE = "far"
-"""What the files of the certificate are called that other machines know."""
+"""Base name of the certificate and key files for remote connections."""
 
 
 class ServerMissing(FileNotFoundError):
-    """No NATS server on this machine; the message says how to get one."""
+    """NATS is not installed on this machine. The message explains how to install it."""
 
 
 @dataclass(frozen=True)
 class BusServer:
-    """A configured server, not started yet."""
+    """A bus server that is configured but not started."""
 
     argv: tuple[str, ...]
-    """How to start it."""
+    """The command line that starts the server."""
     port: int
     configuration: Path
 
     async def wait_ready(self, timeout_s: float = 10.0) -> None:
-        """Return once the server accepts connections.
+        """Wait until the server accepts connections.
 
         Raises:
-            TimeoutError: it did not within ``timeout_s``.
+            TimeoutError: The server was not ready within ``timeout_s``.
         """
         async with asyncio.timeout(timeout_s):
             while True:
@@ -67,13 +68,13 @@ class BusServer:
 def prepare(
     paths: RunPaths, agents: Sequence[str], *, operators: Sequence[str] = OPERATORS, port: int = 0
 ) -> BusServer:
-    """Write the server's configuration and each user's credential; both only for their owner.
+    """Write the server's configuration and each user's credential, readable only by their owner.
 
-    Port and passwords of an earlier start are kept, so that whoever still runs can reconnect.
+    The port and passwords of an earlier start are reused, so that running processes can reconnect.
 
     Raises:
-        ServerMissing: there is no NATS server on this machine.
-        ValueError: a name cannot be part of a subject.
+        ServerMissing: NATS is not installed on this machine.
+        ValueError: A name cannot be used in a subject.
     """
     binary = nats_server()
     if binary is None:
@@ -105,10 +106,10 @@ def prepare(
 
 
 def prepare_far(paths: RunPaths, agents: Sequence[str], name: str) -> BusServer:
-    """The same for one more server of the bus, on the machine ``name``: all its callers come by TLS.
+    """Write the configuration of an additional bus server on the node ``name``. All clients use TLS.
 
     Raises:
-        ServerMissing: there is no NATS server on this machine.
+        ServerMissing: NATS is not installed on this machine.
     """
     binary = nats_server()
     if binary is None:
@@ -124,7 +125,7 @@ def prepare_far(paths: RunPaths, agents: Sequence[str], name: str) -> BusServer:
 
 
 def own_server(paths: RunPaths, callers: str) -> Server:
-    """This machine's own server, reached at ``callers``; other servers come in at the next port."""
+    """Describe this machine's server: clients connect to ``callers``, other servers to the next port."""
     host, _, port = callers.rpartition(":")
     certificate, _ = own_certificate(paths.bus, CERTIFICATE, host.strip("[]"))
     return Server(callers, f"{host}:{int(port) + 1}", read_pem(certificate))
@@ -141,12 +142,12 @@ def _parts(paths: RunPaths, far: Far, own: Server | None) -> dict[str, object]:
 
 
 def is_here(host: str) -> bool:
-    """Whether ``host`` is an address of this machine, and not one of what stands before it."""
+    """Check whether ``host`` is an address of this machine rather than of a router in front of it."""
     return is_loopback(host) or host in own_addresses()
 
 
 def is_free(address: str) -> bool:
-    """Whether one can listen at the address: a server that cannot have it does not start at all."""
+    """Check whether ``address`` can be bound. A server that cannot bind its address does not start."""
     host, _, port = address.rpartition(":")
     host = host.strip("[]") if is_here(host.strip("[]")) else ""
     with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
@@ -159,9 +160,10 @@ def is_free(address: str) -> bool:
 
 
 def leave_taken_port(paths: RunPaths) -> str:
-    """Open no port for other machines where somebody else has its address; returns that, or nothing.
+    """Disable remote access if one of its addresses is in use. Return that address, or an empty string.
 
-    To be called while no server of the run is up: with a port that is taken it would not start.
+    Call this only while the instance's own server is stopped. The server would not start with a
+    port that is in use.
     """
     far = far_of(paths)
     ports = [it for own in far.servers[:1] for it in (own.callers, own.servers)]
@@ -174,10 +176,10 @@ def leave_taken_port(paths: RunPaths) -> str:
 def _callers_of(
     far: Far, agents: Sequence[str], proofs: dict[str, Mapping[str, object]]
 ) -> dict[str, "Rights"]:
-    """Who comes from elsewhere, with his rights; how each is known goes to ``proofs``."""
+    """Return the permissions of the remote users, and add their credentials to ``proofs``."""
     rights = {}
     for name, member in far.members.items():
-        user = f"{name} from elsewhere"  # An agent may have a process here, too.
+        user = f"{name} from elsewhere"  # An agent may also have a local process.
         rights[user] = rights_of(agents, ())[name] if name in agents else rights_at(name)
         proofs[user] = {"nkey": member.key, "allowed_connection_types": ["WEBSOCKET"]}
     return rights
@@ -185,14 +187,14 @@ def _callers_of(
 
 @dataclass(frozen=True)
 class Rights:
-    """Subjects that one user may use."""
+    """The subjects that one bus user may publish and subscribe to."""
 
     publish: tuple[str, ...]
     subscribe: tuple[str, ...]
 
 
 def rights_of(agents: Sequence[str], operators: Sequence[str]) -> Mapping[str, Rights]:
-    """Who may publish and hear what."""
+    """Return the publish and subscribe permissions of each bus user."""
     rights: dict[str, Rights] = {}
     for agent in map(name_in_subject, agents):
         own = ("pbft", "head", "submit", "ordered", "ledger", "fetch")
@@ -222,7 +224,7 @@ def rights_of(agents: Sequence[str], operators: Sequence[str]) -> Mapping[str, R
 
 
 def rights_at(name: str) -> Rights:
-    """What a machine may say and hear that is a place of the swarm."""
+    """Return the publish and subscribe permissions of the node ``name``."""
     return Rights(
         (f"submit.{name_in_subject(name)}", f"seen.{name}", f"frozen.{name}", f"node.{name}"),
         ("ordered.*", "certificate.*", "freeze.*", "head.*", "news.*", "trouble.*", "frozen.*"),
@@ -234,12 +236,12 @@ def configuration_of(
     rights: Mapping[str, Rights],
     proofs: Mapping[str, Mapping[str, object]],
 ) -> str:
-    """A server's configuration: where it listens, and who may say what.
+    """Return the text of a NATS server configuration.
 
     Args:
-        settings: host, port and name, and where it is one of several, the others.
-        rights: what each user may publish and hear.
-        proofs: by which words or key each is known.
+        settings: The server's host, port and name, and its peers if it is part of a cluster.
+        rights: The subjects that each user may publish and subscribe to.
+        proofs: Each user's password or key.
     """
     users = [
         {
@@ -251,7 +253,7 @@ def configuration_of(
         }
         for user, right in rights.items()
     ]
-    # The server's own format is a superset of JSON.
+    # The NATS configuration format is a superset of JSON.
     return json.dumps(
         {
             **settings,
@@ -279,4 +281,4 @@ def _free_port() -> int:
 
 
 write_private = partial(replace_file, mode=PRIVATE)
-"""Released name of ``replace_file`` for secrets."""
+"""Compatibility alias: ``replace_file`` with owner-only permissions."""

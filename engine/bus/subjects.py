@@ -1,9 +1,10 @@
-"""The subjects of the bus: who says what where. An author's name is the last word or the second.
+"""NATS subject names. The second token of a subject is the sender's name.
 
-``pbft.A`` and ``pbft.A.B`` what replica A says to all and to B · ``head.A`` where its ledger ends ·
-``submit.X`` what author X asks to have ordered · ``ordered.A`` what A saw ordered ·
-``ledger.A`` the entries that A executed · ``fetch.X`` who asks for older ones · ``trace.A``,
-``status.A``, ``certificate.A`` what an agent has for screens and for the actuator.
+``pbft.A`` carries replica A's broadcasts, and ``pbft.A.B`` its messages to B. ``head.A`` announces
+the head of A's ledger. ``submit.X`` carries X's submissions, and ``ordered.A`` carries A's replies
+that they were ordered. ``ledger.A`` carries the entries that A executed, and ``fetch.X`` carries
+X's requests for older entries. ``trace.A``, ``status.A`` and ``certificate.A`` carry an agent's
+output for UI clients and the actuator.
 """
 
 import re
@@ -12,10 +13,10 @@ _NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 def name_in_subject(name: str) -> str:
-    """``name``, if it can be one word of a subject.
+    """Return ``name`` if it is valid as one token of a subject.
 
     Raises:
-        ValueError: it cannot.
+        ValueError: The name is not valid.
     """
     if not _NAME.fullmatch(name):
         raise ValueError(f"{name!r} cannot be a word of a subject; use letters, digits, - and _")
@@ -23,7 +24,7 @@ def name_in_subject(name: str) -> str:
 
 
 def matches(pattern: str, subject: str) -> bool:
-    """Whether ``subject`` is one that ``pattern`` asks for; ``*`` stands for one word."""
+    """Check whether ``subject`` matches ``pattern``, in which ``*`` matches one token."""
     wanted, words = pattern.split("."), subject.split(".")
     return len(wanted) == len(words) and all(
         want in ("*", word) for want, word in zip(wanted, words, strict=True)

@@ -1,1 +1,1 @@
-"""The cluster: who belongs to it, by which rules it acts, and which fleet it looks after."""
+"""Cluster configuration: members and their keys, policy, action catalogue and fleet manifest."""

@@ -1,8 +1,8 @@
-"""The catalogue of typed actions: what each may do, what it risks, and what undoes it (pure).
+"""Risk, undo and blast radius of the actions in the catalogue. No I/O.
 
-Nothing outside this catalogue can be done at all. Risk, undo and blast radius of a plan are not
-its proposer's opinion: they follow from the actions and the manifest, and ``objection_to`` refuses
-a plan that says otherwise.
+Only actions in the catalogue can be executed. A plan's risk, undo and blast radius are computed
+from its actions and the manifest, not chosen by the proposer. ``objection_to`` rejects a plan that
+states other values.
 """
 
 from typing import assert_never
@@ -31,31 +31,31 @@ __all__ = ["MAX_ACTIONS_PER_PLAN", "RULES", "Rule", "catalogue_digest", "objecti
 
 MAX_ACTIONS_PER_PLAN = NEWEST.most_actions
 FIRST_NAMED = 16
-"""Services that a plan names, where it reaches more than a list may hold."""
+"""Number of services that a plan lists by name when its blast radius is too large to list."""
 LONGEST_LAPSE_S = 3_600
-"""What goes back by itself does so within the hour. Nobody is turned away for longer than is said."""
+"""Maximum lifetime of a change that reverts automatically, such as load shedding."""
 
 
 _RANK = {Risk.LOW: 0, Risk.MEDIUM: 1, Risk.HIGH: 2}
 
 
 def catalogue_digest() -> Digest:
-    """What the genesis of a new cluster pins."""
+    """Return the digest of the newest catalogue, which the genesis of a new cluster pins."""
     return NEWEST.digest
 
 
 def tag_of(action: Repair) -> str:
-    """The action's name in the catalogue: its own on the wire, or that of what it adjusts."""
+    """Return the action's name in the catalogue: its wire tag, or the parameter that it adjusts."""
     return str(action.knob if isinstance(action, Adjust) else action.__struct_config__.tag)
 
 
 def rule_of(action: Repair, catalogue: Catalogue = NEWEST) -> Rule | None:
-    """What the catalogue says of ``action``; None where it has no such repair."""
+    """Return the catalogue's rule for ``action``, or None if the catalogue lacks that action."""
     return catalogue.rule(tag_of(action))
 
 
 def risk_of(actions: tuple[Repair, ...], manifest: Manifest, catalogue: Catalogue = NEWEST) -> Risk:
-    """The highest risk among ``actions``; changing several services is high."""
+    """Return the highest risk among ``actions``. Changing several services is always high risk."""
     if len({action.service for action in actions}) > 1:
         return Risk.HIGH
     risks = [_risk_of_one(action, manifest, catalogue) for action in actions]
@@ -70,7 +70,7 @@ def _risk_of_one(action: Repair, manifest: Manifest, catalogue: Catalogue) -> Ri
 
 
 def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
-    """What undoes ``actions``, last first; nothing for those whose undo is declared none."""
+    """Return the actions that undo ``actions``, in reverse order. Actions without an undo are skipped."""
     undo: list[Repair] = []
     for action in reversed(actions):
         match action:
@@ -88,9 +88,10 @@ def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
 def blast_radius_of(
     actions: tuple[Repair, ...], manifest: Manifest
 ) -> tuple[ServiceName, ...] | Reach:
-    """The services acted on and all that reach them, in the manifest's order.
+    """Return the target services and all their direct and indirect callers, in manifest order.
 
-    Where they are more than a list may hold: how many, and those acted on with the nearest.
+    If there are too many for a list, return only the targets and their nearest callers, with a
+    count of the rest.
     """
     nearest = dict.fromkeys(action.service for action in actions)
     for action in actions:
@@ -107,7 +108,7 @@ def plan(
     not_after_ms: int,
     catalogue: Catalogue = NEWEST,
 ) -> Plan:
-    """A plan whose undo, risk and blast radius are what the catalogue says they are."""
+    """Build a plan, computing its undo, risk and blast radius from the catalogue and the manifest."""
     return Plan(
         actions=actions,
         undo=undo_of(actions),
@@ -119,7 +120,7 @@ def plan(
 
 
 def _turns(action: Adjust) -> bool:
-    """Whether it changes anything, and goes back by itself soon where it does that at all."""
+    """Check that the action changes the value and that any automatic revert is within the time limit."""
     if not action.old or not action.new or action.old == action.new:
         return False
     least = 1 if action.knob is Knob.ADMITTED else 0
@@ -127,9 +128,9 @@ def _turns(action: Adjust) -> bool:
 
 
 def objection_to(proposed: Plan, manifest: Manifest, catalogue: Catalogue = NEWEST) -> str:
-    """Why the catalogue refuses a plan; empty when it does not.
+    """Return why the catalogue rejects a plan, or an empty string if the plan is valid.
 
-    Everything that can be checked is checked here, the same by every agent and by the actuator.
+    Every agent and the actuator run these same checks.
     """
     if not 1 <= len(proposed.actions) <= catalogue.most_actions:
         return f"has {len(proposed.actions)} actions, not 1 to {catalogue.most_actions}"

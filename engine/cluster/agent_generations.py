@@ -1,8 +1,9 @@
-"""Generations of an agent on disk: which of its keys there are, and which of them is in office.
+"""An agent's generations on disk: which keys exist and which key is active.
 
-The first process of an agent has its folder to itself; each successor has one of its own, with its
-own key, votes and ledger, so that nothing that an older key signed can be taken for a newer one's.
-A successor publishes a claim: its public key, and its signature over the place that it asks for.
+A successor is a new process that replaces an agent under a new key. Each successor has its own
+directory, key, votes and ledger, so nothing that an older key signed can be attributed to a newer
+one. A successor publishes a claim: its public key and its signature over the agent ID that it wants
+to take over.
 """
 
 from pathlib import Path
@@ -19,20 +20,20 @@ from engine.signing import Domain, Signer, Verifier
 from engine.vocabulary import AgentId, AuthorId
 
 MOST_GENERATIONS = 64
-"""Successors of one agent in one run; a swarm that needs more has another trouble."""
+"""Maximum number of successors of one agent. A swarm that needs more has a different problem."""
 
 
 class Claimed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a successor shows of itself."""
+    """A successor's signed request to take over an agent ID with a new key."""
 
     agent: AgentId
     epoch: int
-    """The epoch in which it may be ordered in; it claims anew when that is over."""
+    """The epoch in which the claim is valid. The successor publishes a new claim in each epoch."""
     public_key: bytes
     signature: bytes
 
     def holds(self, constitution: Genesis, verifier: Verifier) -> bool:
-        """Whether whoever signed it holds the key, for this epoch of this cluster."""
+        """Check that the claim is signed by its own key, for the current epoch of this cluster."""
         claimed = Claim(constitution.cluster, constitution.epoch, self.agent, self.public_key)
         return self.epoch == constitution.epoch and verifier.verify(
             self.public_key, Domain.CLAIM, encode(claimed), self.signature
@@ -42,7 +43,7 @@ class Claimed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def publish_claim(
     paths: RunPaths, agent: AgentId, generation: int, constitution: Genesis, signer: Signer
 ) -> None:
-    """Put the claim of a successor where an operator's command looks for it, whole or not at all."""
+    """Atomically write a successor's claim to the file that operator commands read."""
     claimed = Claim(constitution.cluster, constitution.epoch, agent, signer.public_key)
     signature = signer.sign(Domain.CLAIM, encode(claimed))
     publish_key(paths, AuthorId(f"{agent}.{generation}"), signer)
@@ -51,10 +52,10 @@ def publish_claim(
 
 
 def read_claim(path: Path) -> Claimed | None:
-    """The claim in a file; None while there is none.
+    """Read the claim at ``path``, or return None if the file does not exist yet.
 
     Raises:
-        Malformed: it holds something else; names it and the remedy.
+        Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
         return msgspec.json.decode(path.read_bytes(), type=Claimed)
@@ -65,14 +66,14 @@ def read_claim(path: Path) -> Claimed | None:
 
 
 def generations(paths: RunPaths, agent: AgentId) -> list[int]:
-    """The successors of ``agent`` that were ever started, oldest first."""
+    """Return the generation numbers of all successors of ``agent`` ever started, oldest first."""
     prefix = f"{agent}."
     found = (it.name.removeprefix(prefix) for it in paths.agents.glob(f"{prefix}*") if it.is_dir())
     return sorted(int(name) for name in found if name.isdecimal())
 
 
 def claimants(paths: RunPaths, agent: AgentId) -> list[int]:
-    """All successors of ``agent`` that were started here, or have claimed its place from another machine."""
+    """Return the generations of ``agent`` that were started here or sent a claim from another machine."""
     prefix = f"{agent}."
     claims = (
         it.name.removeprefix(prefix).removesuffix(".claim")
@@ -82,7 +83,7 @@ def claimants(paths: RunPaths, agent: AgentId) -> list[int]:
 
 
 def in_office(paths: RunPaths, agent: AgentId, constitution: Genesis) -> int:
-    """Which generation of ``agent`` has the key that ``constitution`` names; 0 is the first."""
+    """Return the generation of ``agent`` whose key is in ``constitution``. The original agent is 0."""
     wanted = constitution.agent_keys()[agent]
     for generation in claimants(paths, agent):
         try:

@@ -1,8 +1,8 @@
-"""Catalogues: which repairs there may be, and by which fold the council counts what is ordered (pure).
+"""Action catalogues: the allowed actions and the format version of the state machine. No I/O.
 
-A cluster is founded with one of those below, which its genesis pins by digest, and goes on with it for
-as long as its operators want. They order another one in with ``Upgraded`` (``docs/adr/0004``). So a log
-is folded for ever as it was when it was written.
+A cluster is bootstrapped with one of these catalogues, and its genesis pins the digest. It keeps
+that catalogue until an operator applies another one with ``Upgraded`` (``docs/adr/0004``). A log is
+therefore always replayed under the rules that were in effect when it was written.
 """
 
 import msgspec
@@ -12,62 +12,65 @@ from engine.vocabulary import Digest, Risk
 
 
 class Rule(msgspec.Struct, frozen=True):
-    """What the catalogue says of one kind of action."""
+    """The risk and the undo of one kind of action."""
 
     action: str
     risk: Risk
     risk_if_stateful: Risk
     undo: str
-    """Which action undoes it, or ``none``: declared, never just absent."""
+    """The name of the action that undoes this one, or explicitly ``none``."""
     proposable: bool
-    """Whether a plan may start with it; ``deploy`` exists as an undo only."""
+    """Whether a plan may propose this action. ``deploy`` is allowed only as an undo."""
 
 
 class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The typed repairs that plans may consist of, and the number of the fold that judges them."""
+    """The actions that plans may contain, and the format version of the state machine."""
 
     fold: int
-    """1: as the first release counted. 2: fleet, catalogue and people change while it runs. 3: an
-    incident is over when what showed it says so; places, and what became of a service's runs.
-    4: the ledger records when agents observed an incident (``docs/adr/0007``)."""
+    """The format version.
+
+    1: the rules of the first release. 2: fleet, catalogue and operators can change at run time. 3:
+    an incident ends when the evidence that opened it clears; adds nodes and service lifecycle
+    events. 4: the ledger records when agents observed an incident (``docs/adr/0007``).
+    """
     rules: tuple[Rule, ...]
     most_actions: int = 4
-    """In one plan."""
+    """Maximum number of actions in one plan."""
 
     @property
     def digest(self) -> Digest:
-        """What a genesis or a charter pins."""
+        """The digest that a genesis or an epoch configuration pins."""
         if self.fold == 1:
             return digest_of("catalogue", encode(self.rules), self.most_actions.to_bytes(2, "big"))
         return digest_of("catalogue", encode(self))
 
     def rule(self, action: str) -> Rule | None:
-        """What it says of the action with this name; None where there is no such repair."""
+        """Return the rule for the action with this name, or None if there is none."""
         return next((rule for rule in self.rules if rule.action == action), None)
 
 
 RULES: tuple[Rule, ...] = (
-    # A stateless service loses requests in flight at worst, and those are failing already.
+    # At worst a stateless service loses its in-flight requests, which are already failing.
     Rule("restart-service", Risk.LOW, Risk.HIGH, undo="none", proposable=True),
-    # Another release goes live: reversible, but it changes behaviour for all callers.
+    # A rollback is reversible, but it changes behaviour for all callers.
     Rule("roll-back", Risk.MEDIUM, Risk.HIGH, undo="deploy", proposable=True),
     Rule("deploy", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=False),
 )
 
 TURNED: tuple[Rule, ...] = (
-    # The last good configuration goes live again: as a release that is rolled back.
+    # Restores the last good configuration, so it has the same risk as a rollback.
     Rule("settings", Risk.MEDIUM, Risk.HIGH, undo="settings", proposable=True),
     Rule("replicas", Risk.LOW, Risk.HIGH, undo="replicas", proposable=True),
     Rule("route", Risk.MEDIUM, Risk.HIGH, undo="route", proposable=True),
-    # A cache that may hold more loses nothing.
+    # Enlarging a cache loses no data.
     Rule("cache-mb", Risk.LOW, Risk.MEDIUM, undo="cache-mb", proposable=True),
     Rule("retries", Risk.LOW, Risk.MEDIUM, undo="retries", proposable=True),
-    # Some customers are turned away, for a while, so that the others are served.
+    # Load shedding: some customers are rejected for a while so that the others are served.
     Rule("admitted", Risk.MEDIUM, Risk.HIGH, undo="admitted", proposable=True),
     Rule("instance", Risk.LOW, Risk.HIGH, undo="instance", proposable=True),
-    # One client's open transaction is rolled back, as if his connection had broken.
+    # One client's open transaction is rolled back, as if its connection had dropped.
     Rule("end-session", Risk.MEDIUM, Risk.MEDIUM, undo="none", proposable=True),
-    # What was in it is gone, and all of it is asked for again at once.
+    # All cached data is lost, and all of it is requested again at once.
     Rule("flush-cache", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=True),
 )
 
@@ -78,16 +81,16 @@ RELEASED = (
     Catalogue(3, (*RULES, *TURNED)),
     Catalogue(4, (*RULES, *TURNED)),
 )
-"""Every catalogue that clusters were ever founded with: none of them may change or go."""
+"""All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]
 MAX_CATALOGUE_BYTES = 16 << 10
 
 
 def founding_catalogue(digest: bytes) -> Catalogue:
-    """The catalogue that a genesis pins.
+    """Return the released catalogue with the digest that a genesis pins.
 
     Raises:
-        Malformed: a later release founded the cluster.
+        Malformed: The cluster was bootstrapped by a newer release.
     """
     for catalogue in RELEASED:
         if catalogue.digest == digest:
@@ -98,10 +101,10 @@ def founding_catalogue(digest: bytes) -> Catalogue:
 
 
 def ordered_catalogue(data: bytes) -> Catalogue:
-    """The catalogue that an operator orders with its encoding ``data``.
+    """Decode and validate a catalogue that an operator submitted.
 
     Raises:
-        Malformed: it is none, or contradicts itself.
+        Malformed: The data is not a catalogue, or the catalogue is inconsistent.
     """
     if len(data) > MAX_CATALOGUE_BYTES:
         raise Malformed(f"{len(data)} bytes; {MAX_CATALOGUE_BYTES} are allowed")
@@ -115,10 +118,10 @@ def ordered_catalogue(data: bytes) -> Catalogue:
 
 
 def require_known(catalogue: Catalogue) -> None:
-    """Refuse to count by rules that this program does not have.
+    """Check that this release supports the catalogue's format version.
 
     Raises:
-        Malformed: a later release's rules are in force.
+        Malformed: The format belongs to a newer release.
     """
     if not 1 <= catalogue.fold <= NEWEST.fold:
         raise Malformed(

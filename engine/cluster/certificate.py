@@ -1,4 +1,4 @@
-"""Certificates: the quorum of signatures that lets the actuator act, and how to check one (pure)."""
+"""Signing and verification of the quorum certificates that authorize the actuator. No I/O."""
 
 from engine.cluster.genesis import Genesis
 from engine.codec import NO_DIGEST, digest_of, encode
@@ -7,32 +7,32 @@ from engine.vocabulary import Approved, Certificate, CertificateBody, Digest, Pl
 
 
 def plan_digest(plan: Plan) -> Digest:
-    """What an operator approves and a certificate names."""
+    """Return the digest by which approvals and certificates refer to a plan."""
     return digest_of("plan", encode(plan))
 
 
 def undo_digest(plan: Plan) -> Digest:
-    """The plan's undo, named by the certificate that authorises both."""
+    """Return the digest of the plan's undo. A certificate authorizes both the plan and its undo."""
     return digest_of("undo", encode(plan.undo))
 
 
 def approval_digest(approved: Approved | None) -> Digest:
-    """An operator's approval; zeros where policy asks for none."""
+    """Return the digest of an operator's approval, or zeros if the policy required none."""
     return NO_DIGEST if approved is None else digest_of("approval", encode(approved))
 
 
 def certificate_digest(body: CertificateBody) -> Digest:
-    """The name of a certificate: what is acted on at most once per step."""
+    """Return the ID of a certificate. Each step is executed at most once per ID."""
     return digest_of("certificate", encode(body))
 
 
 def sign_body(body: CertificateBody, signer: Signer) -> bytes:
-    """One agent's signature over ``body``."""
+    """Return one agent's signature over ``body``."""
     return signer.sign(Domain.CERTIFICATE, encode(body))
 
 
 def objection_to(certificate: Certificate, genesis: Genesis, verifier: Verifier) -> str:
-    """Why ``certificate`` proves nothing; empty when a quorum of this cluster signed it."""
+    """Return why ``certificate`` is invalid, or an empty string if a quorum of this cluster signed it."""
     body = certificate.body
     if body.cluster != genesis.cluster:
         return "is of another cluster"
@@ -53,7 +53,7 @@ def objection_to(certificate: Certificate, genesis: Genesis, verifier: Verifier)
 
 
 def signers_of(certificate: Certificate, genesis: Genesis, verifier: Verifier) -> list[str]:
-    """The agents of ``genesis`` that signed it, by name; whoever else is named in it proves nothing."""
+    """Return the sorted names of the agents in ``genesis`` that validly signed the certificate."""
     keys, payload = genesis.agent_keys(), encode(certificate.body)
     return sorted(
         agent

@@ -1,7 +1,8 @@
-"""How one charter follows from another: the changes that were ordered, and when they count (pure).
+"""Validation of the configuration changes that take effect in the next epoch. No I/O.
 
-Operators order keys, policy, fleet, catalogue and people; services that f+1 agents have seen join by
-themselves. All of it takes effect together, at one entry for everybody (``docs/adr/0004``).
+Operators submit changes to keys, policy, fleet, catalogue and operator access. A service that f+1
+agents have seen joins the fleet automatically. All changes take effect together, at the same entry
+on every replica (``docs/adr/0004``).
 """
 
 from engine.cluster.catalogues import ordered_catalogue, require_known
@@ -71,26 +72,26 @@ __all__ = [
 ]
 
 MAX_CHANGES = 16
-"""Counted in one epoch; later ones are ignored until the next."""
+"""Maximum number of changes accepted in one epoch. Further changes are ignored until the next."""
 MAX_SIGHTINGS = 64
-"""Of one agent, in one epoch."""
+"""Maximum number of new services that one agent may report in one epoch."""
 MAX_OPERATORS = 64
 MAX_POSTS = 256
 MAX_INVITATIONS = 16
 MAX_JOIN_TOKENS = 16
 MAX_JOINS = 16
-"""Nodes that join by token in one epoch. Counted apart from ``MAX_CHANGES``, so that they cannot delay a revocation."""
+"""Maximum token joins per epoch. Separate from ``MAX_CHANGES``, so joins cannot delay a revocation."""
 TAKEN = "this name is somebody's, or none"
 
 
 class Changes(Ordered):
-    """The changes that were ordered in one epoch, and the entry with which it ends for them.
+    """The configuration changes accepted in one epoch, and the entry at which that epoch ends.
 
-    Everyone who follows the log counts them by this one rule, so all end the epoch at one entry.
+    Every process that follows the log applies the same rule, so all end the epoch at the same entry.
     """
 
     def order(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
-        """Count one change that stands in entry ``number``; why not, empty when it counts."""
+        """Record a change from entry ``number``. Return why it is rejected, or an empty string."""
         objection = self.objection(number, author, epoch, change)
         if objection:
             return objection
@@ -110,10 +111,10 @@ class Changes(Ordered):
                 self.ordered.append(KeyIssuer(change.name, author))
         return ""
 
-    # --- why not --------------------------------------------------------------------------------
+    # --- validation -------------------------------------------------------------------------------
 
     def objection(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
-        """Why ``order`` would not count this; empty when it would."""
+        """Return why ``order`` would reject this change, or an empty string if it would accept it."""
         if not self._may_order(author, change):
             return "its author has no authority for it"
         if epoch != self.constitution.epoch:
@@ -208,7 +209,7 @@ class Changes(Ordered):
             wanted = ordered_rules(change.rules)
         except Malformed as error:
             return f"no policy: {error}"
-        # Of what the next epoch would have: so an order can also be taken back before it counts.
+        # Compare with the pending policy, so that a change can be reverted before it takes effect.
         due = self.rules
         if wanted.digest == (self.constitution.policy if due is None else due.digest):
             return "this policy is in force, or ordered, already"
@@ -261,10 +262,11 @@ class Changes(Ordered):
             return "it is in the fleet"
         return ""
 
-    # --- from format 3 on -------------------------------------------------------------------------
+    # --- format 3 and later -----------------------------------------------------------------------
 
     def _objection_to_edits(self, change: Edited) -> str:
-        # What agents have seen in this epoch joins after all orders: nobody can change that yet.
+        # Services discovered in this epoch are added after all operator changes, so cannot be
+        # edited yet.
         due = self.ordered_so_far
         if due.fleet is None:
             self._require_founding(ordered_edits(change.edits).fleet)
@@ -309,7 +311,7 @@ class Changes(Ordered):
             return "nobody is invited under this name"
         return "this agent has said so" if Seen(author, change) in self.ordered else ""
 
-    # --- from format 4 on -------------------------------------------------------------------------
+    # --- format 4 and later -----------------------------------------------------------------------
 
     def is_name_free(self, name: AuthorId) -> bool:
         """Check whether no key holder and no node has ``name``, in this epoch or the next."""
@@ -341,5 +343,5 @@ class Changes(Ordered):
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
     def following(self, charter: Genesis) -> "Changes":
-        """The changes of the next epoch: none yet, and no key of this one may come back."""
+        """Return an empty set of changes for the next epoch. Keys that were used before stay unusable."""
         return Changes(charter, self.verifier, self.period, self.used)

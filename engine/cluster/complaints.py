@@ -1,7 +1,7 @@
-"""What an orchestrator complains of: which object is at fault, and what that means for people (pure).
+"""Findings from Kubernetes and Docker: which object is at fault and how to fix it. No I/O.
 
-Words of the orchestrator's own messages are never passed on: a complaint has a kind from this list and
-the name of an object, in the letters that names may have.
+The orchestrator's own message text is never passed on. A finding consists of a kind from this
+module and an object name, restricted to the characters that are valid in names.
 """
 
 from collections.abc import Mapping
@@ -12,98 +12,98 @@ import msgspec
 from engine.life import MAX_DEPLOYMENT_MS
 
 MAX_COMPLAINTS = 4
-"""About one service, the strongest first."""
+"""Maximum number of findings per service. The most significant come first."""
 
 
 class ComplaintKind(StrEnum):
-    """What is wrong with an object.
+    """The kinds of problem that an object can have.
 
-    Nothing says ``HAS_PORT``, ``HAS_PLACE``, ``FULL``, ``HIDES``, ``FORGETS`` or ``CHANGED_BESIDE`` any more: they are
-    there for what was stored.
+    ``HAS_PORT``, ``HAS_PLACE``, ``FULL``, ``HIDES``, ``FORGETS`` and ``CHANGED_BESIDE`` are no
+    longer produced. They remain so that stored data can be read.
     """
 
     MISSING = "missing"
-    """A Secret, ConfigMap, account or claim that is named."""
+    """A referenced Secret, ConfigMap, service account or volume claim does not exist."""
     NO_VOLUME = "no-volume"
-    """It cannot be made, attached or mounted."""
+    """A volume cannot be provisioned, attached or mounted."""
     HOLDS = "holds"
-    """Its old pods have a volume that one node at a time may have, and do not go before the new ones work."""
+    """The old pods hold a single-node volume and will not stop until the new pods are ready."""
     HAS_PORT = "has-port"
-    """Another program has it on each node where these pods might run."""
+    """Another workload uses the host port on every node where the pods could run."""
     HAS_PLACE = "has-place"
-    """It is where these pods might run, and keeps them out: by priority, or as it wants no such neighbours."""
+    """Another workload keeps the pods off the eligible nodes, by priority or by anti-affinity."""
     NO_ROOM = "no-room"
-    """Of the nodes that pods may run on."""
+    """The eligible nodes have no free capacity."""
     FULL = "full"
-    """The same of a cluster's only node."""
+    """The cluster's only node has no free capacity."""
     TOO_LARGE = "too-large"
-    """Its pods ask for nearly all that any node has, or more."""
+    """The pods request nearly all the capacity of the largest node, or more."""
     NO_NODE_FITS = "no-node-fits"
-    """No node is what its pods ask for."""
+    """No node matches the pods' scheduling constraints."""
     QUOTA = "quota"
     REFUSED = "refused"
-    """The cluster does not let its pods be made."""
+    """The cluster rejects the creation of the pods."""
     NO_ANSWER = "no-answer"
-    """The cluster asks a Service before it makes pods, in vain."""
+    """An admission webhook's Service does not respond, so no pods can be created."""
     NOT_ALLOWED = "not-allowed"
-    """A limit of the namespace is less than its pods ask for."""
+    """The pods request more than a limit of the namespace allows."""
     NO_RIGHT = "no-right"
     NODE = "node"
-    """It is gone, or runs out of something and throws pods out."""
+    """A node is gone, or is short of a resource and evicts pods."""
     TAINTED = "tainted"
-    """It takes only pods that say so."""
+    """A node has a taint that the pods do not tolerate."""
     CORDONED = "cordoned"
-    """Somebody wants no new pods on it."""
+    """A node is cordoned and accepts no new pods."""
     NO_NETWORK = "no-network"
-    """A node cannot connect its pods."""
+    """A node cannot set up networking for its pods."""
     FINDS_NO_POD = "finds-no-pod"
-    """A Service looks for labels or ports that no pod has."""
+    """A Service selects labels or ports that no pod has."""
     NO_IMAGE = "no-image"
     CANNOT_START = "cannot-start"
-    """Its program cannot be run at all."""
+    """The container's command cannot be executed."""
     OUT_OF_MEMORY = "out-of-memory"
     OUT_OF_STORAGE = "out-of-storage"
-    """It wrote more to its node's disk than it may."""
+    """A pod exceeded its ephemeral storage limit."""
     AILS_BESIDE = "ails-beside"
-    """What leads to pods that work, or looks after them, complains: an autoscaler, an Ingress."""
+    """The pods work, but a related object such as an autoscaler or an Ingress reports a problem."""
     LEADS_ASTRAY = "leads-astray"
-    """What leads to pods names something that there is not, or a port that is not theirs."""
+    """An object that routes to the pods refers to a missing object or to a wrong port."""
     SHUTS_OUT = "shuts-out"
-    """A network policy by which nobody may call pods that have a Service."""
+    """A network policy blocks all incoming traffic to pods that have a Service."""
     NEEDED = "needed"
-    """Pods call a Service by name, and what is behind that does not work."""
+    """The pods call a Service by name, and its backends are down."""
     CHANGED = "changed"
-    """Pods that only end, or are not ready, use it."""
+    """Pods that crash or are not ready use an object that was changed just before."""
     OUTDATED = "outdated"
-    """Pods that only end, or are not ready, use it, and it is far older than what has to fit it."""
+    """Pods that crash or are not ready use an object that is far older than what must match it."""
     UNREADABLE = "unreadable"
-    """Settings of pods that only end, or are not ready: nothing could work with them."""
+    """Pods that crash or are not ready have a configuration that no program could use."""
     LEAVES_OUT = "leaves-out"
-    """It has a pod on other nodes, and none on the one where these need it."""
+    """A workload has pods on other nodes, but none on the node where the failing pods need one."""
     SWITCHED_OFF = "switched-off"
-    """It shall have no pods, and others call it."""
+    """A workload is scaled to zero although other services call it."""
     CALLS_NOBODY = "calls-nobody"
-    """Its settings name a Service that there is not."""
+    """A workload's configuration refers to a Service that does not exist."""
     CUTS_OFF = "cuts-off"
-    """A network policy that keeps pods from what they call."""
+    """A network policy blocks the pods from reaching their dependencies."""
     HIDES = "hides"
-    """A network policy by which a node cannot ask its own pods whether they are well."""
+    """A network policy blocks a node's health probes to its own pods."""
     FORGETS = "forgets"
-    """A database that pods call keeps its data in its own pods, and these are new."""
+    """A database that the pods call stores its data inside its own pods, which were recreated."""
     CHANGED_BESIDE = "changed-beside"
-    """It leads to pods that work."""
+    """The pods work, but an object that routes to them was changed recently."""
     ENDS = "ends"
     FAILS_PROBE = "fails-probe"
     NOT_STARTED = "not-started"
-    """Its pods or containers are not made, and nobody says why."""
+    """The pods or containers are not created, and no reason is reported."""
     NOT_CARRIED_OUT = "not-carried-out"
-    """Nobody in the cluster makes what is ordered: its controllers do not work."""
+    """The cluster's controllers are down, so requested changes are not applied."""
     HELD_BACK = "held-back"
     """A container is created and not started: Compose waits for its dependencies, or has given up."""
     UNHEALTHY = "unhealthy"
-    """Docker's verdict on a container's health check."""
+    """The container fails its Docker health check."""
     NEVER_HEALTHY = "never-healthy"
-    """The same for a container that was never seen to pass the check: a restart would change nothing."""
+    """The container was never seen to pass its Docker health check, so a restart would not help."""
     ALL_UNHEALTHY = "all-unhealthy"
     """Every replica began to fail its health check at about the same time, and none is halted or has crashed."""
     HALTED = "halted"
@@ -113,25 +113,28 @@ class ComplaintKind(StrEnum):
 
 
 class Meaning(msgspec.Struct, frozen=True):
-    """What follows from a kind of complaint."""
+    """The description, suggested fix and properties of one kind of finding."""
 
     says: str
-    """Of the object, in words that no other kind has."""
+    """The phrase that follows the object's name. It is unique to this kind."""
     remedy: str
-    """For people: one imperative sentence without its full stop."""
+    """The suggested fix: one imperative sentence without a full stop."""
     restart_may_mend: bool = False
     release_may_bring: bool = True
-    """Whether rolling back a release of late may mend it."""
+    """Whether rolling back a recent release may fix the problem."""
     may_pass: bool = False
-    """Whether time alone may mend it: a slow start, a node that is being added."""
+    """Whether the problem may resolve itself, as with a slow start or a node that is being added."""
     is_symptom: bool = False
-    """Whether what a service depends on may bring it, too."""
+    """Whether a failing dependency can also cause the problem."""
     keeps_from_work: bool = True
-    """Whether pods do not work for it; else it is worth a word where something else is wrong."""
+    """Whether the problem stops pods from working. If not, it is mentioned only when something else fails."""
     command: str = "kubectl describe {thing}"
-    """What people type next; with the object as ``deployment/orders``, its ``kind`` and its ``name``."""
+    """The command to run next. Placeholders: ``thing`` (``deployment/orders``), ``kind`` and ``name``."""
     incident_after_ms: int | None = None
-    """Set where the orchestrator does nothing about it: the age at which it is an incident, even for one replica."""
+    """The age at which the finding opens an incident, even if only one replica is affected.
+
+    It is set only for problems that the orchestrator does not fix itself.
+    """
 
 
 _SHOW_HEALTH = "docker inspect --format '{{{{json .State.Health}}}}' {name}"
@@ -398,25 +401,28 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
 
 
 class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One thing that keeps pods of a service from working."""
+    """One problem that keeps a service's pods from working."""
 
     kind: ComplaintKind
     thing: str
-    """The object at fault, such as ``Secret orders-key``; ``Nodes`` are all that it may run on, ``Controllers`` the cluster's."""
+    """The object at fault, such as ``Secret orders-key``.
+
+    ``Nodes`` means all eligible nodes, and ``Controllers`` means the cluster's controllers.
+    """
     since_ms: int = 0
-    """Unix milliseconds; 0 where it is not told."""
+    """When the problem began, in Unix milliseconds, or 0 if unknown."""
     detail: str = ""
-    """An exit code, or what there is too little of."""
+    """An exit code, or the name of the resource that is short."""
     serves: bool = False
-    """Whether other pods of the service work meanwhile."""
+    """Whether other pods of the service still work."""
     is_new_release: bool = False
-    """Whether the pods in trouble are all of a new release, and those that work of the one before."""
+    """Whether all failing pods run a new release while the working pods run the previous one."""
     suffers: bool = False
-    """Whether something else that does not work either, and is told of itself, may have brought it."""
+    """Whether another failure, which is reported separately, may be the cause."""
 
     @property
     def meaning(self) -> Meaning:
-        """What follows from it."""
+        """The description and suggested fix for this kind of finding."""
         return MEANINGS[self.kind]
 
     @property
@@ -426,29 +432,30 @@ class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def in_words(self) -> str:
-        """``Secret orders-key does not exist, or lacks a key``."""
+        """The finding as text, such as ``Secret orders-key does not exist, or lacks a key``."""
         return f"{self.thing} {self.meaning.says}{f' ({self.detail})' if self.detail else ''}"
 
 
 def meaning_of(words: str) -> Meaning | None:
-    """What follows from a complaint that is only known in words; None where they are none."""
+    """Return the explanation that matches a finding's text, or None if the text is not a finding."""
     return next((it for it in MEANINGS.values() if f" {it.says}" in words), None)
 
 
 def remedy_in(words: str, tool: str = "kubectl", undo: str = "") -> str:
-    """What people do about a complaint that is only known in words, with the command to type next; empty for none.
+    """Return the suggested fix and command for a finding's text, or an empty string if there is none.
 
-    ``tool`` leads to the namespace of what complains, and ``undo`` takes its new release back, where that is at fault.
+    ``tool`` is the command prefix that selects the object's namespace. ``undo`` is the command that
+    rolls back the new release, if that release is at fault.
     """
     meaning = meaning_of(words)
     if meaning is None:
         return ""
     kind, _, name = words.partition(f" {meaning.says}")[0].partition(" ")
-    kind = kind.lower()  # Not the name: that of a container may have capitals.
+    kind = kind.lower()  # Keep the case of the name: container names may contain capitals.
     thing = f"{kind}/{name}" if name else kind
     command = meaning.command.format(kind=kind, name=name, thing=thing)
     if "job" in kind and not command.startswith(("kubectl get", "kubectl describe")):
-        # Its runs are pods that stay, and it has no releases.
+        # A job's finished pods remain, and a job has no releases to roll back.
         command = f"kubectl logs {thing}" if kind == "job" else f"kubectl describe {thing}"
     if "--namespace" in command:
         tool = tool.partition(" --namespace ")[0]
@@ -456,5 +463,5 @@ def remedy_in(words: str, tool: str = "kubectl", undo: str = "") -> str:
     if not undo or " rollout undo " in command:
         return exactly
     back = f"take its new release back: {undo}"
-    # Of all its pods the tool would read one that serves.
+    # Omit a ``logs`` command: it would pick one of the healthy pods.
     return back if " logs " in command else f"{exactly}; or {back}"

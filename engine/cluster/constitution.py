@@ -1,11 +1,12 @@
-"""Charters: the constitution of each epoch after the first (pure).
+"""The configuration of each epoch after the first. No I/O.
 
-The genesis constitutes epoch 0. Every later epoch has a charter: the genesis with another key in the
-place of each agent that was replaced, and with whatever else was changed since
-(``engine.cluster.policy_in_force``). n, f, quorum and places never change. The chain digest that an epoch begins
-with is the digest of its charter, as the first one of all is the digest of the genesis; the charter
-names the chain digest that went before, so one history has one succession of charters
-(``docs/adr/0004``).
+The genesis configures epoch 0. A later epoch's configuration is the genesis with the new keys of
+replaced agents and all other changes since bootstrap (``engine.cluster.policy_in_force``). n, f,
+the quorum and the agent IDs never change.
+
+An epoch's hash chain starts from the digest of its configuration, just as the first starts from the
+digest of the genesis. Each configuration includes the final chain digest of the previous epoch, so
+a history has exactly one sequence of configurations (``docs/adr/0004``).
 """
 
 from collections.abc import Iterable, Sequence
@@ -24,9 +25,9 @@ from engine.vocabulary import AgentId, AuthorId, Digest
 
 
 class Amended(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What an epoch begins with when its policy is another one than the genesis pins.
+    """The previous chain digest and the rules of an epoch whose policy differs from the genesis.
 
-    Clusters of the first fold say so; others have ``Enacted``.
+    Only clusters of format 1 use it. Later formats use ``Enacted``.
     """
 
     chain: Digest
@@ -34,27 +35,27 @@ class Amended(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Enacted(NamedTuple):
-    """What an epoch begins with when anything of the law is not as it was founded."""
+    """The previous chain digest and all changes since bootstrap, for an epoch that has any."""
 
     chain: Digest
     amendments: Amendments
 
 
 class Charter(Genesis, frozen=True, forbid_unknown_fields=True):
-    """The constitution of an epoch after the first; its keys count from entry ``after`` + 1 on."""
+    """The configuration of an epoch after the first. Its keys are valid from entry ``after`` + 1."""
 
     founded: Digest
-    """The cluster's id, which is its genesis's digest for ever."""
+    """The cluster ID, which is always the digest of the genesis."""
     after: int
-    """The last entry of the epoch before."""
+    """The number of the previous epoch's last entry."""
     begins: Digest | Amended | Enacted = msgspec.field(name="chain")
-    """The chain digest that the epoch before ended with, and what of the law was ever changed.
+    """The previous epoch's final chain digest, together with any changes since bootstrap.
 
-    A field for the law alone would change the digests of all charters that have none.
+    A separate field for the changes would alter the digest of every configuration that has none.
     """
 
     def __post_init__(self) -> None:
-        """Refuse a law that is not that of the digests which certificates and folds go by."""
+        """Reject rules or a catalogue that do not match the ``policy`` and ``catalogue`` digests."""
         amendments = self.amendments
         if amendments.rules is not None and amendments.rules.digest != self.policy:
             raise ValueError("its rules are not those of its policy")
@@ -63,12 +64,12 @@ class Charter(Genesis, frozen=True, forbid_unknown_fields=True):
 
     @property
     def chain(self) -> Digest:
-        """The chain digest that the epoch before ended with."""
+        """The final chain digest of the previous epoch."""
         return self.begins if isinstance(self.begins, bytes) else self.begins.chain
 
     @property
     def amendments(self) -> Amendments:
-        """What was changed since the founding, which so everybody holds who holds the charter."""
+        """All changes since bootstrap, so that no earlier configuration is needed."""
         match self.begins:
             case Enacted():
                 return self.begins.amendments
@@ -79,21 +80,21 @@ class Charter(Genesis, frozen=True, forbid_unknown_fields=True):
 
     @property
     def rules(self) -> Rules | None:
-        """The policy in force; None for the genesis's."""
+        """The policy in effect, or None if it is still that of the genesis."""
         return self.amendments.rules
 
     @property
     def cluster(self) -> Digest:
-        """The id of the cluster, the same in all epochs."""
+        """The cluster ID, which is the same in all epochs."""
         return self.founded
 
     @property
     def base(self) -> tuple[int, Digest]:
-        """The entry that this epoch begins after, and the chain digest that it begins with."""
+        """The number of the entry before this epoch, and the chain digest that this epoch starts from."""
         return self.after, digest_of("charter", encode(self))
 
     def author_keys(self) -> dict[AuthorId, bytes]:
-        """The public key of everyone who may sign a submission."""
+        """Return the public keys of all authors that may sign a submission."""
         return {**super().author_keys(), **self.amendments.keys}
 
 
@@ -101,14 +102,14 @@ NO_AMENDMENTS = Amendments()
 
 
 def amendments_of(constitution: Genesis) -> Amendments:
-    """What was changed of the law since the founding, under ``constitution``."""
+    """Return the changes since bootstrap that are in effect in ``constitution``."""
     return constitution.amendments if isinstance(constitution, Charter) else NO_AMENDMENTS
 
 
 def are_enough(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
-    """Whether f+1 of ``voices`` are distinct, and so one of them is honest.
+    """Check whether ``voices`` has f+1 independent authors, so that at least one is honest.
 
-    Those that stand at one place count as one: whoever has the machine has them all.
+    Authors on the same node count as one, because an attacker who controls the node controls them all.
     """
     places = amendments_of(constitution).places
     apart = {("place", places[it]) if it in places else ("alone", it) for it in voices}
@@ -116,32 +117,32 @@ def are_enough(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
 
 
 def law_of(constitution: Genesis, founding: Law) -> Law:
-    """The law in force under ``constitution``, in a cluster founded with the law ``founding``."""
+    """Return the effective policy of an epoch, given the policy ``founding`` from bootstrap."""
     return founding.amended(amendments_of(constitution))
 
 
 def catalogue_of(constitution: Genesis) -> Catalogue:
-    """The catalogue in force under ``constitution``.
+    """Return the catalogue in effect in ``constitution``.
 
     Raises:
-        Malformed: a later release founded the cluster.
+        Malformed: The cluster was bootstrapped by a newer release.
     """
     return amendments_of(constitution).catalogue or founding_catalogue(constitution.catalogue)
 
 
 def period_of(founding: Genesis) -> int:
-    """Entries between two checkpoints in the cluster of ``founding``, as long as it lives."""
+    """Return the number of entries between checkpoints. It is fixed for the life of the cluster."""
     most = checkpoint_period_of(founding.n, founding.f)
     return most if founding_catalogue(founding.catalogue).fold == 1 else min(most, SHORT_PERIOD)
 
 
 def rules_of(constitution: Genesis, founding: Rules) -> Rules:
-    """The policy in force under ``constitution``, in a cluster founded with the rules ``founding``."""
+    """Return the policy rules of an epoch, given the rules ``founding`` from bootstrap."""
     return amendments_of(constitution).rules or founding
 
 
 def difference_in_words(charter: Genesis, before: Genesis, founding: Rules) -> str:
-    """What ``charter`` changes of the constitution of the epoch before, for people."""
+    """Describe how ``charter`` differs from the previous epoch's configuration ``before``."""
     old, keys = before.agent_keys(), charter.agent_keys()
     replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = [f"another key for {', '.join(replaced)}"] if replaced else []
@@ -174,7 +175,7 @@ def _people_in_words(before: Genesis, charter: Genesis) -> Sequence[str]:
 
 
 class Claim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What a new process signs with its new key: somebody holds it, for this name in this epoch."""
+    """The message that a new process signs to prove that it holds a key, for one name and epoch."""
 
     cluster: Digest
     epoch: int
@@ -183,11 +184,11 @@ class Claim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 def claim(agent: AgentId, constitution: Genesis, signer: Signer) -> bytes:
-    """The signature by which ``signer`` claims the place of ``agent`` after this epoch."""
+    """Return the signature with which ``signer`` asks to take over ``agent`` in the next epoch."""
     return claimed_from_afar(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
 
 
 def claimed_from_afar(name: AuthorId, cluster: Digest, epoch: int, signer: Signer) -> bytes:
-    """The same of whoever does not have the constitution."""
+    """Sign a key claim from the cluster ID and epoch number alone, without the epoch configuration."""
     claimed = Claim(cluster, epoch, AgentId(name), signer.public_key)
     return signer.sign(Domain.CLAIM, encode(claimed))

@@ -1,7 +1,7 @@
-"""What of a running service can be changed without replacing it, as its orchestrator says it stands (pure).
+"""A service's runtime parameters and blocking sessions, as its orchestrator reports them. No I/O.
 
-Whatever a typed repair names stands here first: a value that is live, one that it may be turned to, a
-session that others wait for. Agents take it from the status that each reads for itself, and from nowhere else.
+An action may refer only to values that are reported here: a current value, an allowed new value or
+a blocking session. Each agent takes them only from the status that it reads itself.
 """
 
 from typing import Annotated
@@ -17,27 +17,27 @@ Word = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 
 
 class Dial(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """One thing that an ``Adjust`` turns."""
+    """A runtime parameter that an ``Adjust`` action can set."""
 
     knob: Knob
     now: Word
-    """The value that is live."""
+    """The current value."""
     may_be: Annotated[tuple[Word, ...], msgspec.Meta(max_length=MAX_VALUES)] = ()
-    """What else it may be turned to, the best first: earlier configurations, a larger size."""
+    """The other allowed values, best first, such as earlier configurations or a larger size."""
     about: Annotated[str, msgspec.Meta(max_length=64)] = ""
-    """Which one, where there are several: the caller whose way it is, or the run of several."""
+    """Distinguishes parameters of the same kind: the caller of a route, or a process instance."""
     since_ms: int = 0
-    """When it was turned last, in Unix milliseconds; 0 where it stands as it did at the start."""
+    """When the value last changed, in Unix milliseconds, or 0 if it is unchanged since the start."""
     is_full: bool = False
-    """Whether all that it allows is used, and more is refused."""
+    """Whether the limit that this parameter sets is reached, so that further use is rejected."""
 
 
 class Blocker(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A session of a database that holds what others wait for, or a client that holds all connections."""
+    """A database session that blocks others, or a client that holds all connections."""
 
     session: Word
     started_ms: int
     waiting: int
-    """How many sessions wait for it now; 0 where nobody else gets one."""
+    """Number of sessions that it blocks, or 0 if no other client can get a connection."""
     since_ms: int
     """When its transaction began, in Unix milliseconds."""

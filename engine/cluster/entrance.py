@@ -1,4 +1,4 @@
-"""Whom the users of a fleet ask first, by who asks whom (pure)."""
+"""Detection of a fleet's user-facing services from its call graph. No I/O."""
 
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
@@ -12,9 +12,9 @@ _HERE = {"localhost", "127.0.0.1", "::1"}
 
 
 def entrances(services: Iterable[str], calls: Iterable[tuple[str, str]]) -> tuple[str, ...]:
-    """Those of ``services`` whom no other one asks, who reaches the most others first.
+    """Return the services that no other service calls, those with the most dependencies first.
 
-    Who asks back does not count: a site calls itself by its own front, to do work later.
+    Calls within a cycle are ignored, because a site may call its own front end to run deferred work.
     """
     callees: dict[str, set[str]] = {it: set() for it in services}
     for caller, callee in calls:
@@ -26,7 +26,7 @@ def entrances(services: Iterable[str], calls: Iterable[tuple[str, str]]) -> tupl
 
 
 def _reached(first: str, callees: Mapping[str, set[str]]) -> set[str]:
-    """All whom ``first`` asks, directly or through others; itself too."""
+    """Return ``first`` and all services that it calls, directly or indirectly."""
     found = {first}
     rest = [first]
     while rest:
@@ -37,9 +37,9 @@ def _reached(first: str, callees: Mapping[str, set[str]]) -> set[str]:
 
 
 def who_answers_users(manifest: Manifest, url: str, health: Mapping[str, str]) -> str:
-    """The service that listens where the promise's ``url`` leads, as far as its ``health`` page says so.
+    """Return the service whose ``health`` URL has the same host and port as the probe's ``url``.
 
-    Else the one that is called from outside, else the one that no other calls.
+    Fall back to a service that is called from outside, and then to one that no other service calls.
     """
     first = entrances(
         (it.name for it in manifest.service), ((it.caller, it.callee) for it in manifest.call)
@@ -51,7 +51,7 @@ def who_answers_users(manifest: Manifest, url: str, health: Mapping[str, str]) -
 
 
 def _place(url: str) -> tuple[str, int]:
-    """Host and port of ``url``: one for all names of this machine."""
+    """Return the host and port of ``url``. All loopback names map to the same host."""
     parts = urlsplit(url)
     host = parts.hostname or ""
     return "" if host in _HERE else host, parts.port or _PORTS.get(parts.scheme, 0)

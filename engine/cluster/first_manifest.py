@@ -1,4 +1,4 @@
-"""The manifest in the form that the first release pinned, for the digests of clusters that it founded."""
+"""The manifest format of the first release, needed for the digests of clusters that it created."""
 
 import msgspec
 
@@ -35,5 +35,5 @@ class _Manifest(msgspec.Struct):
 
 
 def first_digest(manifest: object) -> Digest:
-    """What the first release would have pinned for ``manifest``, of which it knows only these fields."""
+    """Return the digest of ``manifest`` as the first release computed it, ignoring newer fields."""
     return digest_of("manifest", encode(msgspec.convert(manifest, _Manifest, from_attributes=True)))

@@ -1,4 +1,4 @@
-"""What another list of services changes, in words; and what it has to keep."""
+"""Comparison and merging of fleet manifests."""
 
 from collections.abc import Iterator
 
@@ -10,7 +10,7 @@ __all__ = ["differences", "with_places", "without_place"]
 
 
 def differences(before: Manifest, after: Manifest) -> Iterator[str]:
-    """What ``after`` changes, a line each."""
+    """Yield one line of text for each difference between ``before`` and ``after``."""
     old = {spec.name: spec for spec in before.service}
     new = {spec.name: spec for spec in after.service}
     if gone := sorted(set(old) - set(new)):
@@ -39,9 +39,9 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
 
 
 def with_places(wanted: Manifest, before: Manifest) -> Manifest:
-    """``wanted``, which a file of the engine's machine says, with what ``before`` has at other places.
+    """Return ``wanted``, from the engine's settings, plus the services that ``before`` has on other nodes.
 
-    A service of that file which was moved stays where it is, and what places may do alone holds on.
+    A service in ``wanted`` that was moved to another node stays there. The nodes' permits are kept.
     """
     away = {it.name: it for it in before.service if it.place}
     if not away:
@@ -66,7 +66,7 @@ def with_places(wanted: Manifest, before: Manifest) -> Manifest:
 
 
 def without_place(fleet: Manifest, place: str) -> Manifest:
-    """``fleet`` without the services at ``place``, and without what was said of them."""
+    """Return ``fleet`` without the services on the node ``place`` and their calls, SLOs and permits."""
     gone = {str(it.name) for it in fleet.service if it.place == place}
     objective = fleet.objective
     if objective.service in gone:

@@ -1,7 +1,7 @@
-"""Parts of a fleet that are changed, each with the value that it replaces (pure).
+"""Compare-and-swap edits of a fleet manifest. No I/O.
 
-Orders that were given at the same moment hold together, unless two of them change one value: then the
-first counts, and the second is told what stands there now.
+Each edit carries the value that it replaces. Concurrent commands all succeed unless two change the
+same value. In that case the first wins, and the second is rejected with the current value.
 """
 
 from collections.abc import Iterator, Sequence
@@ -19,35 +19,38 @@ from engine.cluster.fleet_manifest import (
 from engine.codec import Malformed, decode, encode
 
 MAX_EDITS = 1_024
-"""A fleet has 512 services at most."""
+"""A fleet has at most 512 services."""
 NOTHING = b""
-"""Stands for a value that is not there: what is added replaces it, what is removed leaves it."""
+"""Marks an absent value: the old value of an addition, or the new value of a removal."""
 _ROWS = {"service": ServiceSpec, "call": CallSpec}
-"""What a fleet has many of, by the field that holds them."""
+"""The row type of each list field of the manifest."""
 
 
 class Edit(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """One value of a fleet, and what it becomes."""
+    """A change to one value of the manifest."""
 
     at: tuple[str, ...]
-    """Where it stands: ``("service", "api", "may", "restart-service")``, ``("earns_trust",)``."""
+    """The path of the value, such as ``("service", "api", "may", "restart-service")``."""
     old: bytes
     new: bytes
 
 
 class Edits(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What one order changes."""
+    """All edits of one command."""
 
     edits: tuple[Edit, ...]
     fleet: bytes = NOTHING
-    """The encoded fleet that the cluster was founded with, until one was ordered: a charter holds only its digest."""
+    """The encoded manifest from bootstrap, which is needed until the first change to the fleet.
+
+    The epoch configuration holds only its digest until then.
+    """
 
 
 def ordered_edits(data: bytes) -> Edits:
-    """The edits that an operator orders with their encoding ``data``.
+    """Decode and validate the edits that an operator submitted.
 
     Raises:
-        Malformed: they are none, or too many.
+        Malformed: The data is invalid, or has no edits or too many.
     """
     if len(data) > MAX_FLEET_BYTES:
         raise Malformed(f"{len(data)} bytes; {MAX_FLEET_BYTES} are allowed")
@@ -58,7 +61,7 @@ def ordered_edits(data: bytes) -> Edits:
 
 
 def edits_between(before: Manifest, after: Manifest) -> tuple[Edit, ...]:
-    """What makes ``after`` of ``before``, in the smallest parts that others may change beside it."""
+    """Return the edits that turn ``before`` into ``after``, as fine-grained as possible to avoid conflicts."""
     found = [
         edit
         for field in before.__struct_fields__
@@ -73,10 +76,10 @@ def edits_between(before: Manifest, after: Manifest) -> tuple[Edit, ...]:
 
 
 def edited(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
-    """``fleet`` with ``edits``.
+    """Return ``fleet`` with ``edits`` applied.
 
     Raises:
-        Malformed: something else stands where an edit replaces a value, or the fleet would be none.
+        Malformed: An edit's old value does not match, or the result is not a valid manifest.
     """
     plain: dict[str, Any] = {
         name: getattr(fleet, name) for name in fleet.__struct_fields__ if name not in _ROWS
@@ -95,7 +98,7 @@ def edited(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
 
 
 def _rows_of(fleet: Manifest, table: str) -> dict[tuple[str, ...], Any]:
-    """The rows of a table by what names them."""
+    """Return the rows of a manifest table, indexed by their key."""
     if table == "service":
         return {(spec.name,): spec for spec in fleet.service}
     return {(call.caller, call.callee, call.protocol): call for call in fleet.call}
@@ -153,7 +156,7 @@ def _row(table: str, value: object, edit: Edit) -> Any:  # noqa: ANN401 -- of ei
 
 
 def _replaced(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
-    """The new value, if the old one still stands."""
+    """Return the edit's new value. Raise ``Malformed`` if ``stands`` is not its old value."""
     if _bytes_of(stands) != edit.old:
         now = "nothing" if stands is None else msgspec.json.encode(stands).decode()[:80]
         raise Malformed(f"{_place(edit)} is {now} by now; look again, and order it anew")

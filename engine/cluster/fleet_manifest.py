@@ -1,4 +1,4 @@
-"""The fleet as its manifest says it is, and as its orchestrator says it is now (pure)."""
+"""The fleet manifest, and the fleet's current status as the orchestrator reports it."""
 
 import re
 import unicodedata
@@ -22,34 +22,34 @@ MAX_PROMISES = 64
 KINDS = frozenset({"http", "postgres", "redis"})
 PROTOCOLS = frozenset({"http", "tcp"})
 MOST_WRONG = 4
-"""Wrong names that one complaint lists."""
+"""Maximum number of invalid names that one error message lists."""
 MOST_SHOWN = 80
-"""Characters of each of them."""
+"""Maximum number of characters shown for each invalid name."""
 _NAMED = {
     "": ("name",),
     "service": ("name",),
     "objective": ("subject",),
     "call": ("caller", "callee"),
 }
-"""By table of a manifest, which of its fields are names."""
+"""The fields that contain names, by manifest table."""
 OUTSIDE = "customers"
-"""Who calls from outside, where nothing says so."""
+"""Default name of the external caller."""
 
 _PATTERN = r"^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?\Z"
 _NAME = msgspec.Meta(pattern=_PATTERN)
 Name = Annotated[str, _NAME]
-"""Names become file names, incident keys and words on the wire: nothing else may be in them."""
+"""A name with a restricted character set, because it is used in file names, keys and messages."""
 Release = Annotated[str, msgspec.Meta(min_length=1, max_length=128)]
-"""An image's id has 71 characters."""
+"""A release identifier. An image ID has 71 characters."""
 Millis = Annotated[int, msgspec.Meta(ge=1, le=24 * 3_600_000)]
 
 
 class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A part of a manifest: one field more, with a default, changes no digest."""
+    """Base class of manifest sections. Adding a field with a default does not change any digest."""
 
 
 EVERY_REPAIR = "*"
-"""Stands in ``may`` for all repairs that are not named."""
+"""Wildcard key in ``may`` for all actions that are not listed by name."""
 
 
 class ServiceSpec(Part, frozen=True):
@@ -61,33 +61,33 @@ class ServiceSpec(Part, frozen=True):
     release: Release
     """The release that is live when the fleet starts."""
     stateful: bool = False
-    """Restarting it may lose or delay data of others: raises the risk of doing so."""
+    """Whether a restart may lose or delay other services' data, which raises its risk."""
     aliases: tuple[str, ...] = ()
-    """What telemetry and people call it beside its name, as they write it."""
+    """Other names for the service, spelled as in telemetry or as users write them."""
     may: dict[str, Policy] = {}
-    """By repair, the most that the swarm may do alone here, whatever the policy allows for its risk."""
+    """By action, the highest autonomy allowed on this service, whatever the policy allows for the risk."""
     bound: str = ""
-    """Digest of what the settings bind it to, commands included; empty where that is not pinned."""
+    """Digest of the service's resource binding, including its commands. Empty if it is not pinned."""
     job: bool = False
-    """Whether it is there to do its work and end, and so is never started anew by a plan."""
+    """Whether the service is a job that runs to completion. Plans never restart a job."""
     place: str = ""
-    """The machine or site where it runs; empty for the engine's own."""
+    """The node where the service runs. Empty for the engine's own node."""
 
     def __hash__(self) -> int:
-        """Also where ``may`` is a dict; graphs of calls are kept by manifest."""
+        """Hash without ``may``, which is a dict, so that call graphs can be cached by manifest."""
         return hash((self.name, self.kind, self.release))
 
     def word(self, repair: str) -> Policy | None:
-        """What people said of ``repair`` at this very service; None where they said nothing."""
+        """Return the mode that operators set for ``repair`` on this service, or None if they set none."""
         return self.may.get(repair, self.may.get(EVERY_REPAIR))
 
     def mode(self, repair: str) -> Policy:
-        """The most that the swarm may do alone with ``repair``."""
+        """Return the highest autonomy allowed for ``repair`` on this service."""
         return self.word(repair) or Policy.AUTO
 
 
 class CallSpec(Part, frozen=True):
-    """An edge of the call graph: ``caller`` asks ``callee``."""
+    """An edge of the call graph: ``caller`` calls ``callee``."""
 
     caller: Name
     """A service, or the name of an outside caller such as ``customers``."""
@@ -95,38 +95,38 @@ class CallSpec(Part, frozen=True):
     protocol: str = "http"
     """``http`` (requests and errors are counted) or ``tcp`` (connections and bytes)."""
     known_by: str = ""
-    """How it was found, where nobody wrote it down: ``traces``, ``environment``, ``sockets``, ``guess``."""
+    """How the call was discovered, if not configured: ``traces``, ``environment``, ``sockets`` or ``guess``."""
 
 
 class Objective(Part, frozen=True):
-    """A service level objective: what the probe judges by."""
+    """A service level objective (SLO), which the probe checks."""
 
     subject: Name
     availability_permille: Annotated[int, msgspec.Meta(ge=1, le=1_000)]
-    """Share of requests that must succeed."""
+    """Share of requests that must succeed, in thousandths."""
     latency_ms: Millis
-    """An answer slower than this counts as failed."""
+    """A response slower than this counts as failed."""
     hold_ms: Millis
-    """Green for this long on end is green again."""
+    """How long the SLO must be met without interruption to count as recovered."""
     service: str = ""
-    """Who answers the users; empty where nobody knows."""
+    """The user-facing service, or empty if unknown."""
 
 
 class Permit(Part, frozen=True):
-    """What hands may do alone while they are cut off from everybody: a standing permission."""
+    """Permission for a node's executor to run an action while it is partitioned from the swarm."""
 
     service: Annotated[ServiceName, _NAME]
     repair: str
-    """As the catalogue calls it."""
+    """The action's name in the catalogue."""
     times: Annotated[int, msgspec.Meta(ge=1, le=100)]
-    """How often within ``within_ms``."""
+    """Maximum number of executions within ``within_ms``."""
     within_ms: Millis
     until_ms: int
-    """Unix milliseconds."""
+    """When the permit expires, in Unix milliseconds."""
 
 
 class Manifest(Part, frozen=True):
-    """A fleet: its services, who calls whom, and what it promises its users."""
+    """The definition of a fleet: its services, call graph and SLOs."""
 
     name: Name
     objective: Objective
@@ -135,20 +135,23 @@ class Manifest(Part, frozen=True):
     drillable: bool = False
     """Whether faults may be injected at all."""
     earns_trust: bool = False
-    """Whether trust grows service by service: what ``may`` says there counts in place of the policy, and a
-    repair that has never helped at a service asks a person first."""
+    """Whether autonomy is granted service by service.
+
+    If so, a service's ``may`` overrides the policy, and an action that has never fixed that service
+    needs approval first.
+    """
     promise: tuple[Objective, ...] = ()
-    """What is promised to users beside the objective."""
+    """Additional SLOs besides ``objective``."""
     permit: tuple[Permit, ...] = ()
 
     @property
     def promises(self) -> tuple[Objective, ...]:
-        """Everything that is promised to users."""
+        """All SLOs, starting with ``objective``."""
         return (self.objective, *self.promise)
 
     @property
     def format(self) -> int:
-        """The oldest format whose clusters can read it."""
+        """The oldest format version that can represent this manifest."""
         if self.promise or self.permit or self.objective.service:
             return 3
         if any(it.job or it.place for it in self.service):
@@ -157,35 +160,35 @@ class Manifest(Part, frozen=True):
 
     @property
     def digest(self) -> Digest:
-        """What genesis pins."""
+        """The digest that the genesis pins."""
         return digest_of("fleet", encode(self))
 
     def digest_in(self, fold: int) -> Digest:
-        """What it pins in a cluster of ``fold``; the first knows none of the fields that came later."""
+        """Return the digest in a cluster of format ``fold``. Format 1 omits the fields that were added later."""
         return first_digest(self) if fold == 1 and _is_plain(self) else self.digest
 
     @property
     def watched(self) -> "Manifest":
-        """This fleet without what people trust the swarm with: that changes nothing of how it is seen."""
+        """This manifest without its autonomy settings, which do not affect monitoring."""
         services = tuple(msgspec.structs.replace(spec, may={}) for spec in self.service)
         return msgspec.structs.replace(self, service=services, earns_trust=False)
 
     def spec(self, name: str) -> ServiceSpec | None:
-        """The service called ``name``."""
+        """Return the service called ``name``, or None."""
         return next((service for service in self.service if service.name == name), None)
 
     def is_server(self, name: str) -> bool:
-        """Whether others or users need ``name`` to stay, so that its work is never done."""
+        """Check whether ``name`` must keep running because users or other services call it."""
         spec = self.spec(name)
         if spec is None or spec.job:
             return False
         serves_users = any(it.service == name for it in self.promises)
-        # Whoever only starts later may have waited for a job.
+        # Ignore guessed calls: a service that merely starts later may have been waiting for a job.
         is_called = any(it.callee == name and it.known_by != "guess" for it in self.call)
         return serves_users or is_called
 
     def callers_of(self, name: str) -> tuple[ServiceName, ...]:
-        """All services that reach ``name`` directly or through others, nearest first."""
+        """Return all direct and indirect callers of ``name``, nearest first."""
         kept = _callers.get(id(self))
         if kept is None or kept[0] is not self:
             if len(_callers) >= MOST_KEPT:
@@ -209,12 +212,12 @@ class Manifest(Part, frozen=True):
 
 
 _callers: dict[int, tuple[Manifest, dict[str, tuple[ServiceName, ...]]]] = {}
-"""What was found out of the newest fleets: agents ask for it several times a second."""
+"""Cache for ``callers_of``, which agents call several times a second."""
 MOST_KEPT = 8
 
 
 def _is_plain(manifest: Manifest) -> bool:
-    """Whether it says nothing that the first release could not say."""
+    """Check whether the manifest uses only the fields of the first release."""
     if manifest.earns_trust or manifest.promise or manifest.permit or manifest.objective.service:
         return False
     if any(it.job or it.place for it in manifest.service):
@@ -228,10 +231,10 @@ MAX_FLEET_BYTES = 64 << 10
 
 
 def ordered_fleet(data: bytes) -> Manifest:
-    """The fleet that an operator orders with its encoding ``data``.
+    """Decode and validate a canonically encoded manifest that an operator submitted.
 
     Raises:
-        Malformed: it is none, or contradicts itself.
+        Malformed: The data is not a manifest, or the manifest is inconsistent.
     """
     if len(data) > MAX_FLEET_BYTES:
         raise Malformed(f"{len(data)} bytes; {MAX_FLEET_BYTES} are allowed")
@@ -240,10 +243,10 @@ def ordered_fleet(data: bytes) -> Manifest:
 
 
 def checked_fleet(data: bytes) -> Manifest:
-    """The fleet in ``data``, whose fields may also stand at their defaults.
+    """Decode and validate a manifest whose encoding may include fields with default values.
 
     Raises:
-        Malformed: it is none, contradicts itself, or is too large to be ordered.
+        Malformed: The data is not a manifest, or the manifest is inconsistent or too large to submit.
     """
     try:
         manifest = msgspec.msgpack.decode(data, type=Manifest)
@@ -258,10 +261,10 @@ def checked_fleet(data: bytes) -> Manifest:
 
 
 def read_manifest(path: Path) -> Manifest:
-    """The manifest in a TOML file.
+    """Read a manifest from a TOML file.
 
     Raises:
-        Malformed: the file is missing or wrong; names the file, the place and the remedy.
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
         found = tables_in(path)
@@ -280,7 +283,7 @@ def read_manifest(path: Path) -> Manifest:
 
 
 def _misnamed(found: Mapping[str, object]) -> str:
-    """Which names of a manifest are none here, and what to write instead; empty where all are."""
+    """Return an error that lists the invalid names with replacements, or an empty string if all are valid."""
     wrong = [name for name in dict.fromkeys(_names_in(found)) if not re.match(_PATTERN, name)]
     if not wrong:
         return ""
@@ -298,7 +301,7 @@ def _misnamed(found: Mapping[str, object]) -> str:
 
 
 def _names_in(found: Mapping[str, object]) -> Iterator[str]:
-    """Every text that stands where a manifest has a name."""
+    """Yield the value of every name field in a raw manifest."""
     for table, fields in _NAMED.items():
         rows = found if not table else found.get(table)
         for row in rows if isinstance(rows, list) else [rows]:
@@ -307,7 +310,7 @@ def _names_in(found: Mapping[str, object]) -> Iterator[str]:
 
 
 def _name_for(text: str) -> str:
-    """``OrderService`` as ``order-service``; empty where nothing is left of ``text``."""
+    """Convert a name such as ``OrderService`` to ``order-service``. The result may be empty."""
     latin = unicodedata.normalize("NFKD", text).encode("ascii", "ignore").decode()
     words = re.findall(r"[A-Z]+(?![a-z])\d*|[A-Z]?[a-z]+\d*|\d+", latin)
     return "-".join(words).lower()[:64].strip("-")
@@ -349,22 +352,22 @@ def _objection_to_promises(manifest: Manifest, names: Collection[str]) -> str:
     return ""
 
 
-# --- what the orchestrator says: read-only, scraped by each agent for itself ------------------
+# --- status from the orchestrator: read-only, scraped separately by each agent --------------------
 
 
 class ReleaseChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A release went live."""
+    """A release and the time at which it went live."""
 
     release: str
     live_since_ms: int
-    """Unix milliseconds."""
+    """When the release went live, in Unix milliseconds."""
 
 
 MAX_USES = 16
 
 
 class Use(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How much of something bounded a run uses, as ``kubectl top`` would say it."""
+    """A process instance's usage of one limited resource, as in ``kubectl top``."""
 
     kind: SignalKind
     used: Annotated[int, msgspec.Meta(ge=0)]
@@ -372,88 +375,88 @@ class Use(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One service as its orchestrator sees it, as ``kubectl get pod`` would say it."""
+    """The status of one service as its orchestrator reports it, as in ``kubectl get pod``."""
 
     name: ServiceName
     alive: bool
-    """Whether the process exists; says nothing about whether it works."""
+    """Whether the process exists. It may still be unhealthy."""
     generation: Generation | None
-    """The current run, or the last one when it is gone."""
+    """The current process instance, or the last one if the service is down."""
     exit: str = ""
-    """How the last run ended, ``signal 9`` or ``code 1``; empty while it runs."""
+    """How the last process instance exited, such as ``signal 9`` or ``code 1``. Empty while it runs."""
     changes: tuple[ReleaseChange, ...] = ()
-    """Releases in the order in which they went live; the last one is live. The newest 16."""
+    """The newest 16 releases in the order in which they went live. The last one is live."""
     uses: Annotated[tuple[Use, ...], msgspec.Meta(max_length=MAX_USES)] = ()
-    """What the current run uses of what it may; empty where nobody looks."""
+    """Resource usage of the current process instance. Empty if it is not measured."""
     restarts: int = 0
-    """How often its orchestrator has started it again by itself."""
+    """Number of automatic restarts by the orchestrator."""
     last_exit: str = ""
-    """How the run before the current one ended, where its orchestrator has started it again."""
+    """How the previous process instance exited, if the orchestrator restarted the service."""
     process: int = 0
-    """The run's first process on this machine, where it has one; what names a run is its generation."""
+    """PID of the main process, if it runs on this machine. Use ``generation`` to identify the instance."""
     complaints: Annotated[tuple[Complaint, ...], msgspec.Meta(max_length=MAX_COMPLAINTS)] = ()
-    """What keeps its runs from working, the strongest first."""
+    """The problems that keep the service from working, most significant first."""
     dials: Annotated[tuple[Dial, ...], msgspec.Meta(max_length=MAX_DIALS)] = ()
-    """What of it can be turned while it runs."""
+    """The parameters that can be changed while the service runs."""
     blockers: Annotated[tuple[Blocker, ...], msgspec.Meta(max_length=MAX_BLOCKERS)] = ()
-    """Of a database: sessions that others wait for."""
+    """For a database, the sessions that block others."""
     life: Life | None = None
-    """What it is going through, and who wanted that; None where nobody follows it."""
+    """The service's lifecycle state and who initiated it, or None if it is not tracked."""
     unanswered: int = 0
-    """How many connections to it have waited for some seconds for an answer, as far as the kernel tells."""
+    """Number of incoming connections that have waited seconds for a response, according to the kernel."""
     halted: bool = False
-    """Whether a signal has stopped its process: it lives, and does nothing."""
+    """Whether a signal has stopped (suspended) the process."""
     waits_for: tuple[ServiceName, ...] = ()
-    """Services for whose answers it has waited for some seconds, as far as the kernel tells."""
+    """The services whose responses this one has awaited for seconds, according to the kernel."""
     coming: ReleaseChange | None = None
-    """Another release that has runs beside the live one, and since when; it does not serve yet."""
+    """A release that is rolling out next to the live one but does not serve traffic yet."""
 
     def dial(self, knob: Knob, about: str = "") -> Dial | None:
-        """How ``knob`` stands; None where the service has none."""
+        """Return the runtime parameter ``knob``, or None if the service does not have it."""
         return next((it for it in self.dials if (it.knob, it.about) == (knob, about)), None)
 
 
 class FleetStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """All services as their orchestrator sees them."""
+    """The status of all services as their orchestrator reports it."""
 
     services: tuple[ServiceStatus, ...]
 
 
 class ToldStatus(FleetStatus, frozen=True, forbid_unknown_fields=True):
-    """The same as whoever asks the orchestrators tells it."""
+    """The status of all services, together with any errors from reading it."""
 
     unread: dict[str, str] = {}
-    """Services of which they tell nothing now, and why."""
+    """The services whose status cannot be read now, each with the reason."""
     partly: str = ""
-    """What is told late or in part, and why."""
+    """A description of which data is late or incomplete, and why."""
 
 
 class ServiceEndpoints(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where one service can be looked at."""
+    """The health, metrics and log locations of one service."""
 
     health: str
-    """URL that answers 200 when the service says it is well; empty where it has none."""
+    """URL that returns 200 while the service is healthy. Empty if there is none."""
     metrics: str
-    """URL of its Prometheus text; empty where it has none."""
+    """URL of the service's Prometheus metrics. Empty if there is none."""
     log: str
-    """Path of its log: one JSON object a line."""
+    """Path of the service's log, which has one JSON object per line."""
 
 
 class Endpoints(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where a running fleet can be looked at; written by its orchestrator when it is up."""
+    """The monitoring endpoints of a running fleet. Its orchestrator writes them at startup."""
 
     status: str
     """URL of a ``FleetStatus`` as JSON."""
     links: tuple[str, ...]
-    """URLs of the proxies' Prometheus text: requests, errors and latency of each link."""
+    """URLs of the proxies' Prometheus metrics: requests, errors and latency of each link."""
     services: dict[ServiceName, ServiceEndpoints]
 
 
 def read_endpoints(path: Path) -> Endpoints:
-    """The endpoints that a running fleet has written.
+    """Read the endpoints file of a running fleet.
 
     Raises:
-        Malformed: the file is missing or wrong.
+        Malformed: The file is missing or invalid.
     """
     try:
         return msgspec.json.decode(path.read_bytes(), type=Endpoints)

@@ -1,7 +1,8 @@
-"""Founding a cluster: every process makes its own key, and the genesis binds them all.
+"""Cluster bootstrap: every process generates its own key, and the genesis lists all public keys.
 
-Public keys are gathered from one small file an author, written by that author's own process. From
-then on each process checks that its files are those that genesis pins, or refuses to start.
+Each process writes its public key to a small file, from which the genesis is built. Afterwards
+every process checks that its files match the digests in the genesis, and refuses to start if they
+do not.
 """
 
 import asyncio
@@ -32,20 +33,20 @@ from engine.signing import Signer
 from engine.vocabulary import AgentId, AuthorId, Role
 
 WAIT_S = 30.0
-"""A process whose key is not there by then is broken: say so instead of waiting for ever."""
+"""How long to wait for another process's key before reporting that process as broken."""
 APART_WAIT_S = 900.0
-"""The same where each process has a machine of its own, which is found, started and fetches its program."""
+"""How long to wait for keys when each process has its own machine, which must boot and install first."""
 TELL_EVERY_S = 10.0
-"""Between two words of what is waited for."""
+"""Interval between log messages about the files that are still missing."""
 
 log = structlog.get_logger()
 
 
 def swarm_of(size: int) -> list[tuple[AgentId, Role]]:
-    """The names and roles of ``size`` agents, the five roles in turn.
+    """Return the IDs and roles of ``size`` agents, cycling through the five roles.
 
     Raises:
-        ValueError: not a positive multiple of five, or more than consensus can bear.
+        ValueError: ``size`` is not a positive multiple of five, or is too large for consensus.
     """
     objection = too_many(size)
     if objection:
@@ -62,25 +63,25 @@ def swarm_of(size: int) -> list[tuple[AgentId, Role]]:
 
 
 def wait_s(paths: RunPaths) -> float:
-    """How long processes of this run wait for each other's files."""
+    """Return how long the processes of this instance wait for each other's files."""
     return WAIT_S if paths.apart is None else APART_WAIT_S
 
 
 def publish_key(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
-    """Put the public key of ``author`` where the founding looks for it."""
+    """Write the public key of ``signer`` to the file that bootstrap reads for ``author``."""
     publish_half(paths, author, signer.public_key)
 
 
 def publish_half(paths: RunPaths, author: AuthorId, public_key: bytes) -> None:
-    """The same for ``author`` whose private key is on another machine."""
+    """Write ``public_key`` to the file of ``author``, whose private key may be on another machine."""
     replace_file(paths.public_key(author), public_key.hex() + "\n")
 
 
 async def introduce(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
-    """Publish the key of ``author`` for the founding, unless that has happened already.
+    """Publish the public key of ``author``, unless the cluster is already bootstrapped.
 
     Raises:
-        Malformed: nobody has made the folder for it.
+        Malformed: The directory for public keys did not appear in time.
     """
     if not paths.genesis.exists():
         await appearances([paths.public_keys], wait_s(paths))
@@ -88,17 +89,17 @@ async def introduce(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
 
 
 async def appearance(path: Path) -> None:
-    """Wait until another process has put a file at ``path``; bounded by the caller's time-out."""
-    # Another process's file: there is no event of ours to wait for.
+    """Wait until another process has created ``path``. The caller must set a timeout."""
+    # Poll, because another process creates the file and there is no event to wait for.
     while not path.exists():  # noqa: ASYNC110
         await asyncio.sleep(0.02)
 
 
 async def appearances(wanted: Sequence[Path], within_s: float) -> None:
-    """Wait until other processes have put all of ``wanted`` there, saying now and then what is missing.
+    """Wait until all files in ``wanted`` exist, and periodically log which are missing.
 
     Raises:
-        Malformed: some did not come in time; names them.
+        Malformed: Some files did not appear in time. The message lists them.
     """
     deadline = asyncio.get_running_loop().time() + within_s
     while missing := [path for path in wanted if not path.exists()]:
@@ -130,10 +131,10 @@ def _public_key(paths: RunPaths, author: AuthorId) -> bytes:
 async def found(
     paths: RunPaths, name: str, size: int, operators: list[AuthorId], *, with_probe: bool
 ) -> Genesis:
-    """Write the genesis of a new cluster once everyone's public key is there.
+    """Wait for all public keys, then write and return the genesis of a new cluster.
 
     Raises:
-        Malformed: a key or a file is wrong, or somebody's key did not come in time.
+        Malformed: A key or a file is invalid, or a key did not appear in time.
     """
     manifest, rules = read_manifest(paths.manifest), read_rules(paths.policy)
     agents = swarm_of(size)
@@ -158,7 +159,7 @@ async def found(
     )
     objection = genesis_file.objection_to(genesis)
     if objection:
-        # Every process would refuse it; nothing is written that would have to be removed first.
+        # Every process would reject this genesis. Write nothing, so there is nothing to clean up.
         raise Malformed(f"{paths.public_keys}: {objection}; start the run anew")
     genesis_file.write(genesis, paths.genesis)
     _pin(genesis)
@@ -166,10 +167,10 @@ async def found(
 
 
 def check_key(genesis: Genesis, author: AuthorId, signer: Signer, key_file: Path) -> None:
-    """Refuse to speak as ``author`` with a key that nobody would believe.
+    """Check that ``signer`` has the key that ``genesis`` lists for ``author``.
 
     Raises:
-        Malformed: ``author`` is nobody in ``genesis``, or has another key there.
+        Malformed: ``author`` is not in ``genesis``, or has a different key there.
     """
     pinned = genesis.author_keys().get(author)
     if pinned is None:
@@ -179,7 +180,7 @@ def check_key(genesis: Genesis, author: AuthorId, signer: Signer, key_file: Path
 
 
 def trust_folder() -> Path:
-    """Where the genesis of every cluster that was founded on this machine is pinned."""
+    """Return the directory that holds a trusted copy of each genesis created on this machine."""
     return platformdirs.user_state_path("incident-commander") / "trust"
 
 
@@ -190,16 +191,16 @@ def _pin(genesis: Genesis) -> None:
 
 
 async def constitution(paths: RunPaths) -> tuple[Genesis, Rules, Manifest]:
-    """Wait for the genesis, and the rules and the manifest that it pins.
+    """Wait for the genesis, and return it with the policy rules and the manifest that it pins.
 
     Raises:
-        Malformed: a file does not match the digest that genesis names, or nothing came in time.
+        Malformed: A file does not match its digest in the genesis, or the genesis did not appear in time.
     """
     await appearances([paths.genesis], wait_s(paths))
     _keep_to_first(paths)
     checked = check_constitution(paths.genesis, paths.policy, paths.manifest)
     if paths.apart is not None:
-        # Whoever reads the ledger that lies there needs them beside it.
+        # Readers of the ledger in that directory need these files next to it.
         for file in (paths.policy, paths.manifest):
             if not (kept := paths.apart / file.name).exists():
                 replace_file(kept, file.read_bytes())
@@ -207,10 +208,10 @@ async def constitution(paths: RunPaths) -> tuple[Genesis, Rules, Manifest]:
 
 
 def _keep_to_first(paths: RunPaths) -> None:
-    """Where others can change the run's folder, hold on to the genesis that was seen first.
+    """Keep a copy of the first genesis seen, if other users or machines can write to the data directory.
 
     Raises:
-        Malformed: there is another one now.
+        Malformed: The genesis has changed since the copy was made.
     """
     own = paths.apart or (paths.actuator if _is_others(paths.root) else None)
     if own is None:
@@ -219,13 +220,15 @@ def _keep_to_first(paths: RunPaths) -> None:
     if not kept.exists():
         genesis_file.write(genesis, kept)
         if paths.apart is None:
-            _pin(genesis)  # Whoever founded it has another user's state folder.
+            _pin(
+                genesis
+            )  # Bootstrap ran as another user and pinned it in that user's state directory.
     elif genesis_file.read(kept) != genesis:
         raise Malformed(f"{paths.genesis}: not the one that {kept} keeps; put the original back")
 
 
 def _is_others(folder: Path) -> bool:
-    """Whether ``folder`` is ours, and another user adds to it."""
+    """Check whether we own ``folder`` and its group may write to it."""
     found = folder.stat()
     return found.st_uid == os.geteuid() and bool(found.st_mode & stat.S_IWGRP)
 
@@ -233,21 +236,20 @@ def _is_others(folder: Path) -> bool:
 def check_constitution(
     genesis_path: Path, policy_path: Path, manifest_path: Path
 ) -> tuple[Genesis, Rules, Manifest]:
-    """The constitution in three files, each checked against the digest in genesis.
+    """Read the genesis, policy and manifest, and check the latter two against the genesis.
 
     Raises:
-        Malformed: a file is missing, wrong, or not the one that genesis pins.
+        Malformed: A file is missing, invalid, or does not match its digest in the genesis.
     """
     genesis = genesis_file.read(genesis_path)
     return genesis, *check_pins(genesis, policy_path, manifest_path)
 
 
 def check_pins(genesis: Genesis, policy_path: Path, manifest_path: Path) -> tuple[Rules, Manifest]:
-    """The rules and the manifest in two files, checked against the digests in ``genesis``.
+    """Read the policy rules and the manifest, and check them against the digests in ``genesis``.
 
     Raises:
-        Malformed: a file is missing, wrong, or not the one that genesis pins; or a later release
-            founded the cluster.
+        Malformed: A file is missing, invalid or does not match, or a newer release bootstrapped the cluster.
     """
     rules, manifest = read_rules(policy_path), read_manifest(manifest_path)
     fold = founding_catalogue(genesis.catalogue).fold

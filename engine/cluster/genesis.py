@@ -1,4 +1,4 @@
-"""Genesis: who belongs to the cluster and by which rules. The first entry of every ledger."""
+"""The genesis: a cluster's initial members and rules. Every ledger starts from it."""
 
 import json
 from collections import Counter
@@ -14,7 +14,7 @@ from engine.vocabulary import AgentId, AuthorId, Digest, Role
 
 
 class Member(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One agent: replica number is its place in ``Genesis.agents``."""
+    """One agent of the cluster. Its replica number is its index in ``Genesis.agents``."""
 
     id: AgentId
     role: Role
@@ -22,11 +22,11 @@ class Member(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The constitution of a cluster; its digest is the cluster id."""
+    """The initial configuration of a cluster. Its digest is the cluster ID."""
 
     name: str
     nonce: bytes
-    """32 random bytes: two clusters of the same members are two clusters."""
+    """32 random bytes, so that two clusters with the same members have different IDs."""
     epoch: int
     n: int
     f: int
@@ -34,28 +34,28 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     operators: dict[AuthorId, bytes]
     actuator: bytes
     probe: bytes
-    """Public key of the SLO probe; empty where the fleet has none."""
+    """Public key of the SLO probe, or empty if the fleet has none."""
     policy: Digest
     catalogue: Digest
     manifest: Digest
 
     @property
     def cluster(self) -> Digest:
-        """The cluster id: a digest of everything above."""
+        """The cluster ID: the digest of all fields."""
         return digest_of("genesis", encode(self))
 
     @property
     def base(self) -> tuple[int, Digest]:
-        """The entry that this epoch begins after, and the chain digest that it begins with."""
+        """The number of the entry before this epoch, and the chain digest that this epoch starts from."""
         return 0, self.cluster
 
     @property
     def quorum(self) -> int:
-        """Votes in a certificate: the smallest safe number, ``(n + f + 2) // 2``."""
+        """Number of votes in a certificate: the smallest safe quorum, ``(n + f + 2) // 2``."""
         return quorum_of(self.n, self.f)
 
     def author_keys(self) -> dict[AuthorId, bytes]:
-        """The public key of everyone who may sign a submission."""
+        """Return the public keys of all authors that may sign a submission."""
         keys = {AuthorId(member.id): member.public_key for member in self.agents}
         keys |= self.operators
         keys[ACTUATOR] = self.actuator
@@ -64,28 +64,28 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return keys
 
     def agent_keys(self) -> dict[AgentId, bytes]:
-        """The public key of each agent."""
+        """Return the public key of each agent."""
         return {member.id: member.public_key for member in self.agents}
 
 
 ACTUATOR = AuthorId("actuator")
 PROBE = AuthorId("probe")
 MAX_BYTES = 256 << 10
-"""Of its file: a hundred agents take 20 kB, and a thousand operators 80."""
+"""Maximum size of a genesis file. A hundred agents take 20 kB, and a thousand operators 80 kB."""
 REMEDY = "restore the file from the cluster"
 
 
 def write(genesis: Genesis, path: Path) -> None:
-    """Write ``genesis`` as readable JSON (bytes in base64), whole or not at all."""
+    """Atomically write ``genesis`` as indented JSON, with bytes in base64."""
     text = json.dumps(json.loads(msgspec.json.encode(genesis)), indent=2)
     replace_file(path, text + "\n")
 
 
 def objection_to(genesis: Genesis) -> str:
-    """Why ``genesis`` can constitute no cluster; empty when it can.
+    """Return why ``genesis`` is invalid, or an empty string if it is valid.
 
-    One key must be one voice, and a name must mean one office: else somebody could vote twice, or
-    an operator could pass for the actuator.
+    Keys and names must be unique. Otherwise one key could vote twice, or an operator could
+    impersonate the actuator.
     """
     if len(genesis.agents) != genesis.n:
         return f"n is {genesis.n} but {len(genesis.agents)} agents are listed"
@@ -115,10 +115,10 @@ def objection_to(genesis: Genesis) -> str:
 
 
 def read(path: Path) -> Genesis:
-    """The genesis in a JSON file.
+    """Read a genesis from a JSON file.
 
     Raises:
-        Malformed: the file is missing or is no genesis; names the file, the place and the remedy.
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
         genesis = msgspec.json.decode(bytes_in(path, MAX_BYTES, REMEDY), type=Genesis)

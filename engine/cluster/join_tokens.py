@@ -1,6 +1,7 @@
-"""What a node that joins with a reusable token adds to the fleet. No I/O.
+"""Adding the services of a node that joins with a reusable token to the fleet. No I/O.
 
-A token holder is not an operator. It can add services on its own node, and can change nothing that exists.
+A token holder is not an operator. It can add services on its own node, but cannot change anything
+that exists.
 """
 
 import re
@@ -69,12 +70,12 @@ def _names(fleet: Manifest) -> Iterator[str]:
 
 
 def fleet_with_node(fleet: Manifest, joined: NodeJoined, mode: Policy) -> Manifest:
-    """Return ``fleet`` with the services of the node that ``joined``, each limited to ``mode``.
+    """Return ``fleet`` plus the services of the joining node, with their autonomy limited to ``mode``.
 
-    An alias that the fleet already uses is dropped, so that the node attracts no telemetry of others.
+    Aliases that the fleet already uses are dropped, so the node cannot capture other services' telemetry.
 
     Raises:
-        Malformed: the node names a service that is not its own, or the fleet would be invalid.
+        Malformed: The node refers to a service that is not its own, or the fleet would be invalid.
     """
     if len(joined.services) > MAX_FLEET_BYTES:
         raise Malformed(f"{len(joined.services)} bytes; {MAX_FLEET_BYTES} are allowed")

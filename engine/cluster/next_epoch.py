@@ -1,4 +1,4 @@
-"""What was ordered for the next epoch, and the charter that follows from it (pure)."""
+"""The changes pending for the next epoch, and the configuration that results from them. No I/O."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -46,12 +46,12 @@ from engine.vocabulary import (
 )
 
 AGAIN = "order it again"
-"""Stands in a refusal of what was signed for an epoch that ends: in the next one it may count."""
+"""Phrase in a rejection that marks a command as worth retrying in the next epoch."""
 USED = "this invitation is used, withdrawn or over"
 
 
 class Seen(NamedTuple):
-    """What an agent has seen for itself; f+1 of these that say the same are a change."""
+    """One agent's report of a new service or an expiry. f+1 matching reports make it a change."""
 
     agent: AuthorId
     sighted: Sighted | Expired
@@ -72,70 +72,71 @@ Order = (
     | JoinTokenCreated
     | NodeJoined
 )
-"""What a person may order for the next epoch."""
+"""A configuration change that an operator, an invitee or a joining node submits."""
 Change = Order | Sighted | Expired
-"""What may change a constitution."""
+"""Any operation that can change the epoch configuration."""
 
 
 class Ordered:
-    """What operators and agents have changed in one epoch, and when it ends for that."""
+    """The changes that operators and agents submitted in one epoch, and the resulting epoch boundary."""
 
     def __init__(
         self, constitution: Genesis, verifier: Verifier, period: int, used: Iterable[bytes] = ()
     ) -> None:
-        """Begin an epoch under ``constitution``; ``used`` are the keys of all epochs before it.
+        """Start the epoch of ``constitution`` with no pending changes.
 
-        ``period`` is the number of entries between two checkpoints.
+        ``period`` is the number of entries between checkpoints. ``used`` holds the keys of all
+        earlier epochs.
 
         Raises:
-            Malformed: the epoch goes by rules of a later release than this one.
+            Malformed: The epoch uses the format of a newer release.
         """
         self.constitution = constitution
         self.catalogue = catalogue_of(constitution)
         require_known(self.catalogue)
         self.period = period
         self.ordered: list[Order | Seen | KeyIssuer] = []
-        """Those that count, and what agents have seen, in the log's order."""
+        """The accepted changes and the agents' reports, in log order."""
         self.first = 0
-        """The entry that ordered the first change; 0 while there is none."""
+        """The number of the entry with the first change, or 0 if there is none yet."""
         self.verifier = verifier
         self.used = {*used, *constitution.author_keys().values()}
-        """Every key that anybody ever had or was to have: none of them may come back."""
+        """All keys that were ever active or pending. None of them may be reused."""
 
     def resume(
         self, ordered: Iterable[Order | Seen | KeyIssuer], first: int, used: Iterable[bytes]
     ) -> None:
-        """Go on with what was counted in this epoch before."""
+        """Restore the changes that were accepted earlier in this epoch."""
         self.ordered, self.first = list(ordered), first
         self.used.update(used)
 
-    # --- what is ordered ------------------------------------------------------------------------
+    # --- pending changes --------------------------------------------------------------------------
 
     @property
     def orders(self) -> list[Order]:
-        """What operators ordered."""
+        """The pending changes, without the agents' reports and the key issuer records."""
         return [it for it in self.ordered if not isinstance(it, Seen | KeyIssuer)]
 
     @property
     def pending(self) -> dict[AgentId, Replaced]:
-        """Whose key changes: a later order for an agent takes the place of an earlier one."""
+        """The pending key replacements by agent. A later one overrides an earlier one."""
         return {it.agent: it for it in self.orders if isinstance(it, Replaced)}
 
     @property
     def rules(self) -> Rules | None:
-        """The policy that was ordered last; None when none was."""
+        """The most recently submitted policy rules, or None if there are none."""
         found = [it.rules for it in self.orders if isinstance(it, Configured)]
         return ordered_rules(found[-1]) if found else None
 
     @property
     def joining(self) -> tuple[ServiceSpec, ...]:
-        """The services of which f+1 agents say the same: at least one of them is honest."""
+        """The new services that f+1 agents reported identically, so at least one honest agent did."""
         found = {it.service: it for it in self._agreed if isinstance(it, Sighted)}
         return tuple(map(newcomer_in, found.values()))
 
     @property
     def expired(self) -> frozenset[AuthorId]:
-        """Whose invitation is over, as f+1 agents say."""
+        """The invitations and join tokens that f+1 agents reported as expired."""
         return frozenset(it.name for it in self._agreed if isinstance(it, Expired))
 
     @property
@@ -148,10 +149,11 @@ class Ordered:
 
     @property
     def boundary(self) -> int | None:
-        """The last entry of this epoch; None while nothing changes.
+        """The number of this epoch's last entry, or None while no change is pending.
 
-        The first checkpoint a whole window above the first change: whoever votes on a number above
-        it has executed the change, and so knows that it must not.
+        It is the first checkpoint at least one full window after the first change. A replica that
+        could vote on a higher number has therefore already executed the change, and knows that it
+        must not.
         """
         if not self.first:
             return None
@@ -161,7 +163,7 @@ class Ordered:
     # --- the next epoch -------------------------------------------------------------------------
 
     def charter(self, chain: bytes) -> Charter:
-        """The constitution of the next epoch, when this one's last entry left ``chain``."""
+        """Build the next epoch's configuration. ``chain`` is the chain digest after this epoch's last entry."""
         now, boundary, pending = self.constitution, self.boundary, self.pending
         assert boundary is not None, "an epoch ends only when something changes"
         members = tuple(
@@ -189,14 +191,14 @@ class Ordered:
 
     @property
     def due(self) -> Amendments:
-        """What will have been changed since the founding when the next epoch begins."""
+        """All changes since bootstrap that will be in effect in the next epoch."""
         due = self.ordered_so_far
         due = msgspec.structs.replace(due, joined=(*due.joined, *self.joining))
         return with_people(due, self.ordered, self.expired)
 
     @property
     def ordered_so_far(self) -> Amendments:
-        """The same of rules, repairs and fleet, without the services that agents have seen since."""
+        """The next epoch's rules, catalogue and fleet, without the services discovered in this epoch."""
         due = amendments_of(self.constitution)
         if self.rules is not None:
             due = msgspec.structs.replace(due, rules=self.rules)
@@ -215,13 +217,13 @@ class Ordered:
                 case _:
                     pass
         if due.catalogue == self.catalogue:
-            # What was ordered and taken back again has changed nothing.
+            # A change that was submitted and then reverted has no effect.
             due = msgspec.structs.replace(due, catalogue=amendments_of(self.constitution).catalogue)
         return due
 
     @property
     def operators(self) -> dict[AuthorId, bytes]:
-        """Who may order something in the next epoch."""
+        """The operators of the next epoch, with their public keys."""
         operators = dict(self.constitution.operators)
         for it in self.orders:
             if isinstance(it, Accepted) or (isinstance(it, Appointed) and it.duty is not None):
@@ -239,32 +241,33 @@ class Ordered:
 
 
 def fleet_after(edited: Edited, due: Amendments) -> Manifest:
-    """The fleet that ``edited`` makes of what is due without it.
+    """Return the pending fleet in ``due`` with the edits of ``edited`` applied.
 
     Raises:
-        Malformed: it changes something that is not so any more.
+        Malformed: An edit's old value no longer matches.
     """
     edits = ordered_edits(edited.edits)
-    # A charter has no fleet before one is ordered; then the order brings the founders' along.
+    # The epoch configuration has no fleet before the first change, so the command carries the
+    # initial one.
     founding = due.fleet if due.fleet is not None else ordered_fleet(edits.fleet)
     return apply_edits(due.fleet_in(founding), edits.edits)
 
 
 def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
-    """Return the fleet that is due, with the services of the node that ``joined``.
+    """Return the pending fleet in ``due`` plus the services of the joining node.
 
     Raises:
-        Malformed: the node cannot add these services.
+        Malformed: The node cannot add these services.
     """
     assert due.fleet is not None, "the order for a join token brings the fleet into the charter"
     return fleet_with_node(due.fleet_in(due.fleet), joined, due.join_tokens[joined.token].mode)
 
 
 def newcomer_in(sighted: Sighted) -> ServiceSpec:
-    """The service that an agent has seen, as the fleet would have it.
+    """Return the manifest entry for a service that an agent discovered.
 
     Raises:
-        Malformed: it cannot be called so.
+        Malformed: The service name is invalid.
     """
     try:
         return newcomer(sighted.service, sighted.kind, sighted.release, sighted.shown)

@@ -1,4 +1,4 @@
-"""Signed messages in which a node publishes its freeze state and its software (pure).
+"""Signed messages in which a node publishes its freeze state and its version. No I/O.
 
 These messages never enter the ledger. Readers ignore unknown fields, so a later release may add some.
 """
@@ -28,7 +28,7 @@ __all__ = [
 
 FREEZE_SUBJECT = "frozen"
 INFO_SUBJECT = "node"
-"""The first word of each bus subject. The second word is the author."""
+"""The first token of each bus subject. The second token is the author."""
 MAX_FREEZE_BYTES = 1_024
 """A signed freeze takes about 250 bytes."""
 

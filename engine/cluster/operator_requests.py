@@ -1,7 +1,8 @@
-"""What an operator's command asks of a running engine beside the log: a successor, and news of orders.
+"""Requests that an operator sends directly to a running engine, and the engine's responses.
 
-Signed with the operator's key in a domain of its own. The engine may start a process for it; whether
-that process ever counts is for the log to say (``Replaced``), as it is which policy counts.
+A request is signed with the operator's key in a separate signature domain and bypasses the log. It
+can make the engine start a successor process, but only the log decides whether that process becomes
+an agent (``Replaced``) and which policy is in effect.
 """
 
 from typing import Any, cast
@@ -17,61 +18,61 @@ from engine.signing import Domain, Signer, Verifier
 from engine.vocabulary import AgentId, AuthorId, CommandId, Digest, Duty, ServiceName, Signed
 
 FRESH_MS = 60_000
-"""A wish older than this is not granted: whoever recorded it cannot have it again tomorrow."""
+"""Older requests are rejected, so that a recorded request cannot be replayed later."""
 
 
 class Wished(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What every wish names: where it counts, who has it and when."""
+    """The fields of every request: the cluster, the operator and the time."""
 
     cluster: Digest
     operator: AuthorId
     at_ms: int
-    """By the operator's clock, Unix milliseconds."""
+    """The time on the operator's clock, in Unix milliseconds."""
 
 
 class SuccessorWanted(Wished, frozen=True, tag="successor-wanted"):
-    """A new process with a new key for an agent, that waits until it is ordered in."""
+    """Request to start a replacement process with a new key. It waits until the log activates the key."""
 
     agent: AgentId
 
 
 class OrderGiven(Wished, frozen=True, tag="order-given"):
-    """A signed submission, to be brought into the log."""
+    """Request to pass a signed submission on to consensus."""
 
     submission: bytes
 
 
 class StandingWanted(Wished, frozen=True, tag="standing-wanted"):
-    """How far an agent's replacement has come."""
+    """Request for the progress of an agent's replacement."""
 
     agent: AgentId
 
 
 class PolicyWanted(Wished, frozen=True, tag="policy-wanted"):
-    """Which policy is in force, and which one is ordered."""
+    """Request for the active policy and the pending one."""
 
 
 class LawWanted(Wished, frozen=True, tag="law-wanted"):
-    """What counts now, and what became of an order."""
+    """Request for the current configuration and the outcome of ``command``."""
 
     command: CommandId
 
 
 class ReleaseWanted(Wished, frozen=True, tag="release-wanted"):
-    """The engine and its agents shall run this release, which is on disk."""
+    """Request to restart the engine and its agents with a release that is already on disk."""
 
     release: str
-    """Empty: they start anew in any case, with whichever is there."""
+    """The release to run. If empty, they restart unconditionally with the installed release."""
 
 
 class ReadingWanted(Wished, frozen=True, tag="reading-wanted"):
-    """What a command prints that only reads the run, for somebody on another machine."""
+    """Request to run a read-only command and return its output to an operator on another machine."""
 
     words: tuple[str, ...]
     minutes_east: int
-    """Of Greenwich, where he is: he reads times as his clock has them."""
+    """The operator's UTC offset in minutes, so that times are shown in local time."""
     columns: int = 0
-    """Of his terminal; 0 where he has none."""
+    """Width of the operator's terminal, or 0 if there is none."""
 
 
 Wish = (
@@ -86,106 +87,106 @@ Wish = (
 
 
 class Standing(msgspec.Struct, frozen=True):
-    """How far an agent's replacement has come, as the engine sees it."""
+    """The progress of an agent's replacement, as the engine reports it."""
 
     epoch: int
     executed: int
-    """The newest entry of the engine's copy of the ledger."""
+    """The number of the newest entry in the engine's copy of the ledger."""
     public_key: bytes
     """The agent's key in this epoch."""
     boundary: int = 0
-    """The last entry of this epoch; 0 while nothing is about to change."""
+    """The number of this epoch's last entry, or 0 while no change is pending."""
     pending_key: bytes = b""
-    """The agent's key in the next epoch, where that is ordered already."""
+    """The agent's key in the next epoch, if a replacement is pending."""
     generation: int = 0
-    """Of the successor that waits; 0 when there is none."""
+    """The generation number of the waiting successor, or 0 if there is none."""
     ready: bool = False
-    """Whether the agent in office says that it is well."""
+    """Whether the active agent reports that it is ready."""
     convicted: tuple[AgentId, ...] = ()
     fault_budget: int = 0
-    """How many more agents may lie or be missing: f, less those who do."""
+    """How many more agents may fail: f minus those that are quarantined or down."""
     objection: str = ""
-    """Why the newest order about the agent did not count; empty when it did."""
+    """Why the latest command about this agent was rejected. Empty if it was accepted."""
 
 
 class LawStanding(msgspec.Struct, frozen=True):
-    """What counts now, and what became of the order that was asked about."""
+    """The cluster's current configuration, and the outcome of the requested command."""
 
     epoch: int
     executed: int
-    """The newest entry of the engine's copy of the ledger."""
+    """The number of the newest entry in the engine's copy of the ledger."""
     boundary: int
-    """The last entry of this epoch; 0 while nothing is about to change."""
+    """The number of this epoch's last entry, or 0 while no change is pending."""
     fold: int
-    """The cluster's format."""
+    """The cluster's format version."""
     fleet: Manifest
     older: tuple[AgentId, ...] = ()
-    """Agents of a release that does not know the newest format."""
+    """The agents whose release does not support the newest format."""
     paused: dict[ServiceName, int] = {}
-    """By service with planned work, until when, in Unix milliseconds."""
+    """By service, the end of its maintenance window in Unix milliseconds."""
     answered: bool = False
-    """Whether that order is in the log."""
+    """Whether the requested command is in the log."""
     objection: str = ""
-    """Why it does not count; empty when it does."""
+    """Why the requested command was rejected. Empty if it was accepted."""
     ordered_in: int | None = None
-    """The epoch in which that order came into the log; it may have ended meanwhile."""
+    """The epoch in which the requested command entered the log. That epoch may have ended since."""
     policy: str = ""
-    """What the policy says for each risk, in words."""
+    """The policy's mode for each risk level, as text."""
     results: dict[str, tuple[bool, ...]] = {}
-    """By service and repair, whether each of the newest ones helped there, the oldest first."""
+    """By service and action, whether each recent execution fixed the problem, oldest first."""
     catalogue: bytes = b""
-    """The encoded catalogue in force."""
+    """The active catalogue, encoded."""
     founding: bytes = b""
-    """The encoded fleet that an order about parts of it has to bring along; empty once one was ordered."""
+    """The encoded initial manifest, which a fleet edit must include. Empty after the first fleet change."""
     people: dict[AuthorId, Duty] = {}
-    """Who may order something now, and what."""
+    """The current operators and their roles."""
     invited: dict[AuthorId, int] = {}
-    """Who may put his own key in the place of a one-time one, until when, in Unix milliseconds."""
+    """By invitee, when the invitation expires, in Unix milliseconds."""
     posts: dict[AuthorId, str] = {}
-    """By hands and watchers, at which place they stand."""
+    """The node of each executor and external monitor."""
     agents: dict[AgentId, str] = {}
-    """By agent, the same; empty for the engine's own machine."""
+    """The node of each agent. Empty for the engine's own node."""
     issuers: dict[AuthorId, AuthorId] = {}
-    """By holder of a key, the operator or join token that issued the key, where the ledger records that."""
+    """By key holder, the operator or join token that issued the key, if the ledger records it."""
     join_tokens: dict[AuthorId, JoinToken] = {}
     node_keys: dict[AuthorId, bytes] = {}
-    """The public key of each node that can act."""
+    """The public key of each node that can execute actions."""
 
 
 class PolicyStanding(msgspec.Struct, frozen=True):
-    """Which policy is in force and which one is ordered, as the engine sees it."""
+    """The active policy and the pending one, as the engine reports them."""
 
     epoch: int
     executed: int
-    """The newest entry of the engine's copy of the ledger."""
+    """The number of the newest entry in the engine's copy of the ledger."""
     policy: Digest
-    """Of the policy in force, as certificates name it."""
+    """Digest of the active policy, as it appears in certificates."""
     rules: Rules
-    """The policy in force, without its hand-over: that is not the log's, and may hold secrets."""
+    """The active policy without its escalation section, which is not in the log and may hold secrets."""
     since_epoch: int
     since_entry: int
-    """The first entry that it counts for."""
+    """The first entry to which the active policy applies."""
     pending: Rules | None = None
-    """The policy of the next epoch, where one is ordered already."""
+    """The policy of the next epoch, if a change is pending."""
     boundary: int = 0
-    """The last entry of this epoch; 0 while nothing is about to change."""
+    """The number of this epoch's last entry, or 0 while no change is pending."""
     answered: CommandId = CommandId("")
-    """The newest order for another policy that the engine has seen in the log."""
+    """The latest policy change command that the engine has seen in the log."""
     objection: str = ""
-    """Why that one does not count; empty when it does."""
+    """Why the latest policy change was rejected. Empty if it was accepted."""
 
 
 def signed_wish(wish: Wish, signer: Signer) -> bytes:
-    """The encoded ``Signed`` around ``wish``."""
+    """Sign the request ``wish`` and return it as an encoded ``Signed``."""
     payload = encode(wish)
     return encode(Signed(payload, signer.sign(Domain.WISH, payload)))
 
 
 def read_wish(raw: bytes, constitution: Genesis, verifier: Verifier, now_ms: int) -> Wish:
-    """The wish in ``raw``, if an operator of this cluster has it now.
+    """Decode the request in ``raw``, and check that an operator of this cluster signed it recently.
 
     Raises:
-        Malformed: it is none, or nobody's who may wish; the message says why.
+        Malformed: The request is invalid, unauthorized or expired. The message gives the reason.
     """
     signed = decode(raw, Signed)
     wish = decode(signed.payload, cast("type[Wish]", cast("Any", Wish)))

@@ -1,4 +1,4 @@
-"""Who holds which key after an epoch's orders: speakers, duties, posts, invitations and places (pure)."""
+"""Applies an epoch's changes to key holders: notifiers, operator roles, nodes, invitations. No I/O."""
 
 from collections.abc import Collection, Iterable
 
@@ -20,7 +20,7 @@ from engine.vocabulary import (
 
 
 class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="key-issuer"):
-    """The author of the order that gave ``name`` a key. It follows that order among an epoch's changes."""
+    """Record of who issued the key of ``name``. It follows the issuing command in an epoch's changes."""
 
     SINCE = 4
     name: AuthorId
@@ -31,13 +31,13 @@ class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ke
 def with_people(  # noqa: C901 -- one case for each order
     due: Amendments, orders: Iterable[object], expired: Collection[AuthorId]
 ) -> Amendments:
-    """``due`` after what ``orders`` say of people, without invitations that have ``expired``."""
+    """Return ``due`` with the key changes in ``orders`` applied and the ``expired`` invitations removed."""
     speakers, duties, posts = dict(due.speakers), dict(due.duties), dict(due.posts)
     invitations, tokens = dict(due.invitations), dict(due.join_tokens)
     places, issuers = dict(due.places), dict(due.issuers)
 
     def void(names: Iterable[AuthorId]) -> None:
-        """Remove the invitations and join tokens among ``names``; a key that was accepted stays."""
+        """Remove the invitations and join tokens among ``names``. An accepted key stays valid."""
         for name in [it for it in names if it in invitations or it in tokens]:
             for held in (invitations, tokens, issuers):
                 held.pop(name, None)

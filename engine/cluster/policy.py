@@ -1,6 +1,6 @@
-"""How much the swarm may do alone, for how long, and how often: one file, pinned by genesis.
+"""The policy file: the swarm's autonomy, time limits and rate limits. The genesis pins it.
 
-What operators order instead of it later is in the charter of the epoch (``engine.cluster.charter``).
+Later policy changes are stored in the epoch configuration (``engine.cluster.charter``).
 """
 
 import json
@@ -16,56 +16,56 @@ from engine.vocabulary import Digest, Policy, Risk
 
 
 class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The policy for each risk."""
+    """The automation mode (observe, ask or auto) for each risk level."""
 
     low: Policy = Policy.AUTO
     medium: Policy = Policy.ASK
     high: Policy = Policy.ASK
 
     def mode(self, risk: Risk) -> Policy:
-        """The policy for ``risk``."""
+        """Return the mode for ``risk``."""
         return {Risk.LOW: self.low, Risk.MEDIUM: self.medium, Risk.HIGH: self.high}[risk]
 
 
 def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
-    """``mode`` for every risk, or what is stricter in ``most``."""
+    """Return ``mode`` for every risk level, except where ``most`` is stricter."""
     most = most or Automation(Policy.AUTO, Policy.AUTO, Policy.AUTO)
     return Automation(*(it.stricter(mode) for it in (most.low, most.medium, most.high)))
 
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=1_000)]
 Span = Annotated[int, msgspec.Meta(ge=100, le=24 * 3_600_000)]
-"""Milliseconds: a tenth of a second to a day."""
+"""A duration in milliseconds, from 0.1 seconds to one day."""
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How often."""
+    """Limits on the number of actions."""
 
     attempts: Count = 4
-    """Repairs tried in one incident before it is handed over to people."""
+    """Maximum number of remediation attempts in one incident before it is escalated."""
     repeats: Count = 1
-    """How often the same action on the same run of a service may be tried in one incident."""
+    """Maximum number of times that one action may be tried on the same process instance in one incident."""
     actions_per_ten_minutes: Count = 8
-    """Of the actuator, over everything that it does; more waits for a person."""
+    """The actuator's rate limit across all its actions. Further actions wait for an operator."""
 
 
 class Spans(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How long what was decided may still be carried out, in ms."""
+    """How long a decided plan may still be executed, in milliseconds."""
 
     auto_ms: Span = 60_000
-    """How far ``not_after_ms`` of a plan may lie ahead of an agent's clock when it signs."""
+    """How far in the future a plan's ``not_after_ms`` may be when an agent signs it."""
     ask_ms: Span = 900_000
-    """The same, where an operator has to approve."""
+    """How far in the future ``not_after_ms`` may be for a plan that needs an operator's approval."""
     undo_ms: Span = 300_000
-    """After an action, how long agents may fire its undo; an operator always may."""
+    """How long after an action the agents may trigger its undo. An operator can do so at any time."""
 
     def of(self, mode: Policy) -> int:
-        """The span under ``mode``."""
+        """Return the plan lifetime for ``mode``."""
         return self.ask_ms if mode is Policy.ASK else self.auto_ms
 
 
 class Patience(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How long each agent waits for a step, by its own monotonic clock, before ``Elapsed``."""
+    """How long an agent waits for each step, by its own monotonic clock, before it submits ``Elapsed``."""
 
     corroborate_ms: Span = 15_000
     diagnose_ms: Span = 10_000
@@ -76,17 +76,17 @@ class Patience(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Handover(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How people are told of what the swarm cannot mend; both ways where both are named."""
+    """How incidents that the swarm cannot fix are escalated. If both are set, command and webhook both run."""
 
     command: tuple[str, ...] = ()
-    """Program and arguments, run without a shell; it gets one JSON object on standard input."""
+    """Program and arguments, run without a shell. It receives one JSON object on standard input."""
     webhook: str = ""
-    """Address that gets the same object by POST; https, or http on this machine."""
+    """URL that receives the incident as JSON by POST. It must use HTTPS, or HTTP on localhost."""
     within_ms: int = 10_000
     """How long the command or the webhook may take before it counts as failed."""
 
     def __post_init__(self) -> None:
-        """Refuse what could not be carried out when it is needed."""
+        """Reject settings that would fail at the time of an escalation."""
         if self.command and not self.command[0]:
             raise ValueError("handover.command names no program")
         parts = urlsplit(self.webhook)
@@ -98,7 +98,7 @@ class Handover(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The policy file."""
+    """The contents of the policy file."""
 
     automation: Automation = Automation()
     limits: Limits = Limits()
@@ -108,27 +108,27 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def digest(self) -> Digest:
-        """What genesis pins, and what every certificate names."""
+        """The digest that the genesis pins and that every certificate includes."""
         return digest_of("policy", self.encoded)
 
     @property
     def encoded(self) -> bytes:
-        """What is signed and digested."""
+        """The canonical bytes that are signed and hashed."""
         return encode(self)
 
     @property
     def ordered(self) -> "Rules":
-        """What of these can be ordered in the log: all but how people are told."""
+        """The part of the policy that may be stored in the log: everything except the escalation settings."""
         return msgspec.structs.replace(self, handover=Handover())
 
     def in_words(self) -> str:
-        """For a screen: ``low auto, medium ask, high ask``."""
+        """Return the modes as text, such as ``low auto, medium ask, high ask``."""
         modes = self.automation
         return f"low {modes.low}, medium {modes.medium}, high {modes.high}"
 
 
 def changes_in_words(before: Rules, after: Rules) -> tuple[str, ...]:
-    """What can be ordered and differs: ``automation.medium auto (was ask)``; empty when nothing."""
+    """Describe each changed setting, such as ``automation.medium auto (was ask)``. Ignore escalation."""
     old: dict[str, dict[str, object]] = msgspec.to_builtins(before.ordered)
     new: dict[str, dict[str, object]] = msgspec.to_builtins(after.ordered)
     return tuple(
@@ -140,25 +140,25 @@ def changes_in_words(before: Rules, after: Rules) -> tuple[str, ...]:
 
 
 DRILL_RULES = Rules(automation=Automation(low=Policy.AUTO, medium=Policy.AUTO, high=Policy.AUTO))
-"""Drills, and runs without a terminal, use auto for all risks, and say so."""
+"""Policy for drills and for instances without a terminal: auto for all risk levels."""
 DRY_RULES = Rules(
     automation=Automation(low=Policy.OBSERVE, medium=Policy.OBSERVE, high=Policy.OBSERVE)
 )
-"""Nothing is changed; what would be done is said."""
+"""Policy for a dry run: plans are reported, but nothing is changed."""
 
 
 MAX_ORDERED_BYTES = 2048
-"""What stands in the log for ever is small: all fields at their longest take some 400 bytes."""
+"""Size limit for a policy in the log, which keeps it forever. The largest valid one is about 400 bytes."""
 
 
 def ordered_rules(data: bytes) -> Rules:
-    """The rules that an operator orders with their encoding ``data``.
+    """Decode and validate the policy rules that an operator submitted.
 
-    A hand-over is refused: a webhook's address is often a secret, which the log would keep for ever,
-    and the program that it runs is for whoever owns the engine's machine to choose.
+    Escalation settings are rejected. A webhook URL is often a secret, which the log would keep
+    forever, and only the owner of the engine's machine may choose a program to run there.
 
     Raises:
-        Malformed: they are none, or name a hand-over.
+        Malformed: The data is not a policy, or includes escalation settings.
     """
     if len(data) > MAX_ORDERED_BYTES:
         raise Malformed(f"{len(data)} bytes; {MAX_ORDERED_BYTES} are allowed")
@@ -169,10 +169,10 @@ def ordered_rules(data: bytes) -> Rules:
 
 
 def read_rules(path: Path) -> Rules:
-    """The rules in a TOML file.
+    """Read the policy rules from a TOML file.
 
     Raises:
-        Malformed: the file is missing or wrong; names the file, the place and the remedy.
+        Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
         return msgspec.convert(tables_in(path), Rules)
@@ -187,7 +187,7 @@ def write_rules(rules: Rules, path: Path) -> None:
     lines: list[str] = []
     for section, values in msgspec.to_builtins(rules).items():
         lines.append(f"[{section}]")
-        # Strings, numbers and lists of strings are written in TOML as in JSON.
+        # Strings, numbers and lists of strings have the same syntax in TOML and JSON.
         lines += [f"{k} = {json.dumps(v, ensure_ascii=False)}" for k, v in values.items()]
         lines.append("")
     path.write_text("\n".join(lines))

@@ -1,7 +1,7 @@
-"""What counts in one epoch: catalogue, policy, fleet, and who may order or say what (pure).
+"""The effective policy of an epoch: catalogue, rules, fleet and operator roles. No I/O.
 
-A cluster is founded with three files, which its genesis pins. What was changed since stands in the
-charter of each epoch as ``Amendments``: whoever holds charter and founding files knows the law.
+A cluster is bootstrapped with three files that its genesis pins. Each epoch configuration holds all
+changes since then as ``Amendments``, so it and those files together determine the effective policy.
 """
 
 from collections.abc import Mapping
@@ -21,14 +21,14 @@ _RANK = {duty: place for place, duty in enumerate(Duty)}
 
 
 class Posted(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Hands or a watcher: who holds a key beside agents, operators and the engine's processes."""
+    """The role and public key of a node's executor or of an external monitor."""
 
     post: Post
     public_key: bytes
 
 
 class Invitation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A one-time key, good only for putting a person's own in its place."""
+    """A one-time key whose only use is to register the invitee's own key."""
 
     public_key: bytes
     duty: Duty
@@ -44,47 +44,47 @@ class JoinToken(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What operators and agents changed since the founding; None where nothing did."""
+    """All configuration changes since bootstrap. A field is None or empty if it is unchanged."""
 
     rules: Rules | None = None
     catalogue: Catalogue | None = None
     fleet: Manifest | None = None
     joined: tuple[ServiceSpec, ...] = ()
-    """Services that f+1 agents have seen since that fleet was ordered."""
+    """The services that f+1 agents have discovered since the last fleet change."""
     duties: dict[AuthorId, Duty] = {}
-    """Of operators who may not order everything."""
+    """The roles of the operators. An operator who is not listed is an admin."""
     speakers: dict[AuthorId, bytes] = {}
-    """Keys of processes that tell people and speak for them."""
+    """The keys of the notifier processes, which relay responses on behalf of users."""
     posts: dict[AuthorId, Posted] = {}
     invitations: dict[AuthorId, Invitation] = {}
     places: dict[AuthorId, str] = {}
-    """Where agents, hands and watchers stand, where that is not the engine's own machine."""
+    """The node of each agent, executor and external monitor that is not on the engine's own node."""
     join_tokens: dict[AuthorId, JoinToken] = {}
-    """From format 4 on."""
+    """The active join tokens by name. Requires format 4 or later."""
     issuers: dict[AuthorId, AuthorId] = {}
-    """By holder of a key, the operator or join token that issued the key. From format 4 on."""
+    """By key holder, the operator or join token that issued the key. Requires format 4 or later."""
 
     @property
     def expiring(self) -> dict[AuthorId, int]:
-        """Return when each invitation and join token expires, in Unix milliseconds."""
+        """When each invitation and join token expires, in Unix milliseconds."""
         invited = {name: it.until_ms for name, it in self.invitations.items()}
         return invited | {name: it.until_ms for name, it in self.join_tokens.items()}
 
     @property
     def keys(self) -> dict[AuthorId, bytes]:
-        """The key of everyone who may sign something by these."""
+        """The public keys of all notifiers, executors, external monitors, invitees and join tokens."""
         posted = {name: it.public_key for name, it in self.posts.items()}
         invited = {name: it.public_key for name, it in self.invitations.items()}
         tokens = {name: it.public_key for name, it in self.join_tokens.items()}
         return {**self.speakers, **posted, **invited, **tokens}
 
     def fleet_in(self, founding: Manifest) -> Manifest:
-        """The fleet in force, in a cluster founded with ``founding``."""
+        """Return the fleet in effect, given the manifest ``founding`` from bootstrap."""
         return _joined(self.fleet or founding, self.joined)
 
 
 class Law(NamedTuple):
-    """What counts now."""
+    """The catalogue, rules, fleet and operator roles that are in effect in one epoch."""
 
     catalogue: Catalogue
     rules: Rules
@@ -93,13 +93,13 @@ class Law(NamedTuple):
 
     @property
     def fold(self) -> int:
-        """By which rules the council counts."""
+        """The format version that the state machine uses."""
         return self.catalogue.fold
 
     def mode(self, plan: Plan) -> Policy:
-        """How much the swarm may do alone with ``plan``: the strictest word of policy and fleet.
+        """Return the mode for ``plan``: the strictest that the policy and its target services allow.
 
-        Where trust is earned, the word for a service takes the place of the policy's.
+        If the fleet grants autonomy service by service, a service's own mode overrides the policy.
         """
         general = self.rules.automation.mode(plan.risk)
         words = []
@@ -109,23 +109,23 @@ class Law(NamedTuple):
         return reduce(Policy.stricter, words) if words else general
 
     def mode_at(self, spec: ServiceSpec, repair: str, general: Policy) -> Policy:
-        """The most that may be done alone with ``repair`` at one service, where ``general`` is the policy's word."""
+        """Return the mode for ``repair`` on one service. ``general`` is the policy's mode for the risk."""
         if self.fleet.earns_trust:
             return spec.word(repair) or general
         return general.stricter(spec.mode(repair))
 
     def in_words(self) -> str:
-        """For a screen: the policy, and how many services people said something else of."""
+        """Return the policy as text, with the number of services that have their own modes."""
         own = sum(bool(spec.may) for spec in self.fleet.service)
         more = f"; otherwise at {own} service{'s' if own > 1 else ''}" if own else ""
         return f"{self.rules.in_words()}{more}"
 
     def lets(self, operator: AuthorId, duty: Duty) -> bool:
-        """Whether ``operator`` may do what takes ``duty``."""
+        """Check whether ``operator`` has the role ``duty`` or a higher one."""
         return _RANK[self.duties.get(operator, Duty.GOVERN)] >= _RANK[duty]
 
     def amended(self, amendments: Amendments) -> "Law":
-        """This founding law with ``amendments``."""
+        """Return this initial policy with ``amendments`` applied."""
         return Law(
             amendments.catalogue or self.catalogue,
             amendments.rules or self.rules,
@@ -135,10 +135,10 @@ class Law(NamedTuple):
 
 
 def founding_law(genesis: Genesis, rules: Rules, manifest: Manifest) -> Law:
-    """The law of the first epoch.
+    """Return the effective policy of the first epoch.
 
     Raises:
-        Malformed: a later release founded the cluster.
+        Malformed: The cluster was bootstrapped by a newer release.
     """
     return Law(founding_catalogue(genesis.catalogue), rules, manifest)
 
@@ -149,10 +149,10 @@ def _joined(fleet: Manifest, services: tuple[ServiceSpec, ...]) -> Manifest:
 
 
 def newcomer(name: str, kind: str, release: str, shown: str) -> ServiceSpec:
-    """A service that agents have seen: it is watched, and nothing is done to it until people say so.
+    """Return the manifest entry for a discovered service. It is only monitored until an operator allows more.
 
     Raises:
-        msgspec.ValidationError: it cannot be called so, or is of no known kind.
+        msgspec.ValidationError: The name is invalid or the kind is unknown.
     """
     aliases = (shown,) if shown and shown != name else ()
     found = {"name": name, "kind": kind, "release": release or "unknown", "aliases": aliases}

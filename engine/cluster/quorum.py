@@ -1,8 +1,8 @@
-"""How many votes prove something: pure arithmetic over n replicas of which f may lie.
+"""Quorum arithmetic for n replicas, of which up to f may be Byzantine. No I/O.
 
-Two quorums must share at least f+1 replicas, so at least one honest one: 2q - n >= f + 1. The
-smallest such q is ``(n + f + 2) // 2``. For n = 3f + 1 that is the well-known 2f + 1; for five
-replicas and one traitor it is four (two quorums of three can meet in the traitor alone).
+Two quorums must share at least f+1 replicas, and so at least one honest replica: 2q - n >= f + 1.
+The smallest such q is ``(n + f + 2) // 2``. For n = 3f + 1 that is the usual 2f + 1. For n = 5 and
+f = 1 it is four, because two quorums of three could overlap only in the Byzantine replica.
 """
 
 from engine.codec import MAX_FRAME_BYTES
@@ -10,19 +10,22 @@ from engine.vocabulary import Role
 
 CHECKPOINT_PERIOD = 64
 SHORT_PERIOD = 16
-"""Since an epoch ends two to three periods after a change is ordered, this one is felt as a moment."""
+"""A short checkpoint period, because a configuration change takes two to three periods to take effect."""
 NEW_VIEW_BYTES = MAX_FRAME_BYTES * 3 // 4
-"""No NEW-VIEW is longer: one that contradicts itself is evidence, and that must fit a batch, and a
-batch with its certificate must fit a frame."""
+"""Maximum size of a NEW-VIEW.
+
+An inconsistent NEW-VIEW is evidence, which must fit in a batch, and a batch with its certificate
+must fit in a frame.
+"""
 VOTE_BYTES = 220
-"""Upper bound of one encoded signed vote: 64 signature, 32 digest, 32 cluster, tags and numbers."""
+"""Upper bound on the bytes of one signed vote: signature 64, digest 32, cluster 32, tags and numbers."""
 
 
 def quorum_of(n: int, f: int) -> int:
-    """The smallest safe quorum for ``n`` replicas of which ``f`` may be Byzantine.
+    """Return the smallest safe quorum for ``n`` replicas, of which ``f`` may be Byzantine.
 
     Raises:
-        ValueError: no quorum is both safe and live for these numbers.
+        ValueError: No quorum is both safe and live for these numbers.
     """
     if f < 0 or n < 1:
         raise ValueError(f"n = {n} replicas with f = {f} faults is no cluster")
@@ -35,20 +38,20 @@ def quorum_of(n: int, f: int) -> int:
 
 
 def checkpoint_period_of(n: int, f: int) -> int:
-    """Batches between two checkpoints: 64, or as many as keep the largest NEW-VIEW short enough."""
+    """Return the batches between checkpoints: 64, or fewer if a NEW-VIEW would otherwise be too large."""
     return min(CHECKPOINT_PERIOD, most_checkpoint_period_of(n, f))
 
 
 def most_checkpoint_period_of(n: int, f: int) -> int:
-    """The longest period with which the largest NEW-VIEW of ``n`` replicas is short enough.
+    """Return the longest checkpoint period for which a NEW-VIEW of ``n`` replicas fits its size limit.
 
-    It holds a quorum of VIEW-CHANGEs, each with a proof for up to two periods of batches.
+    A NEW-VIEW holds a quorum of VIEW-CHANGEs, each with proofs for up to two periods of batches.
     """
     return NEW_VIEW_BYTES // (2 * quorum_of(n, f) ** 2 * VOTE_BYTES)
 
 
 def most_replicas_of(checkpoint_period: int) -> int:
-    """The size of the largest cluster, as many faults as it bears, that can have this period."""
+    """Return the size of the largest cluster, at its maximum f, that can use this checkpoint period."""
     n = 1
     while most_checkpoint_period_of(n + 1, n // 3) >= checkpoint_period:
         n += 1
@@ -56,22 +59,24 @@ def most_replicas_of(checkpoint_period: int) -> int:
 
 
 def view_change_bytes_of(n: int, f: int) -> int:
-    """No VIEW-CHANGE is longer: a NEW-VIEW holds a quorum of them, and evidence can hold two."""
+    """Return the size limit of a VIEW-CHANGE. A NEW-VIEW holds a quorum of them, and evidence two."""
     return NEW_VIEW_BYTES // quorum_of(n, f)
 
 
 def weak_quorum_of(f: int) -> int:
-    """Votes of which at least one is honest: f + 1."""
+    """Return f + 1, the number of votes that includes at least one honest vote."""
     return f + 1
 
 
 MOST_AGENTS = most_replicas_of(checkpoint_period=1) // len(Role) * len(Role)
-"""Agents that a swarm may have, one of each role equally often: among more, no NEW-VIEW is short enough
-even with a checkpoint after every batch."""
+"""Maximum number of agents in a swarm, with equally many in each role.
+
+With more agents, a NEW-VIEW exceeds its size limit even with a checkpoint after every batch.
+"""
 
 
 def too_many(size: int, most: int = MOST_AGENTS) -> str:
-    """Why there is no swarm of ``size`` agents; nothing where there may be one."""
+    """Return an error message if ``size`` agents are too many, or else an empty string."""
     if size <= most:
         return ""
     return (

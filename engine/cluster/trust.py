@@ -1,20 +1,21 @@
-"""What trust in a repair rests on: whether it has held at that very service (pure)."""
+"""Check of an action's track record on a service before it may run without approval. No I/O."""
 
 from collections.abc import Mapping, Sequence
 
 from engine.cluster.fleet_manifest import EVERY_REPAIR
 
 ENOUGH = 3
-"""Times on end that a repair must have helped at a service before it is done there without a question."""
+"""Number of consecutive successes on a service before an action may run there without approval."""
 
 Results = Mapping[str, Sequence[bool]]
-"""By service and repair, whether each of the newest ones helped, the oldest first."""
+"""By service and action, whether each recent execution fixed the problem, oldest first."""
 
 
 def missing(results: Results, service: str, repair: str) -> str:
-    """What speaks against ``repair`` without a question at ``service``; empty where it has held.
+    """Return why ``repair`` has not yet earned autonomy on ``service``, or an empty string if it has.
 
-    Of all repairs at once, those that were ever done there must have held; what is new there asks first.
+    For the wildcard, every action that was ever run on the service must qualify. An action that is
+    new there still needs approval first.
     """
     here = {
         name: found
@@ -33,7 +34,7 @@ def missing(results: Results, service: str, repair: str) -> str:
 
 
 def in_words(found: Sequence[bool]) -> str:
-    """``has helped 2 of the last 3 times``."""
+    """Describe the results as text, such as ``has helped 2 of the last 3 times``."""
     if len(found) == 1:
         return "has helped once" if found[0] else "was done once and did not help"
     return f"has helped {sum(found)} of the last {len(found)} times"

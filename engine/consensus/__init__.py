@@ -1,1 +1,1 @@
-"""Byzantine-fault-tolerant ordering (PBFT): a pure core and the shells that run it."""
+"""Byzantine-fault-tolerant consensus (PBFT): a core without I/O, and the runtime that drives it."""

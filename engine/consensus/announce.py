@@ -1,4 +1,4 @@
-"""How ledgers travel: an executed entry with its chain digest, and the request for older ones."""
+"""Ledger replication messages: the announcement of an executed entry and the request for older ones."""
 
 import msgspec
 
@@ -6,15 +6,15 @@ from engine.vocabulary import AgentId, Entry
 
 
 class Announced(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """An entry that an agent executed; it proves itself by its commit certificate."""
+    """An entry that an agent executed. Its commit certificate proves that it is valid."""
 
     entry: Entry
     chain: bytes
-    """The chain digest after it, as the announcer has it; for screens, not for trust."""
+    """The sender's chain digest after the entry. It is unverified and for display only."""
 
 
 class LedgerFetch(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A follower asks one agent to announce entries again, from ``first`` on."""
+    """A follower's request that one agent announce its entries again, starting at ``first``."""
 
     agent: AgentId
     first: int

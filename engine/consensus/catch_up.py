@@ -1,8 +1,8 @@
-"""How a replica that missed something gets it: status, and entries that prove themselves.
+"""Catch-up of lagging replicas through status messages and state transfer.
 
-The bus may drop anything, so replicas say where they are, and give a peer what it lacks: the
-beginning of the view, the stable checkpoint, or entries with their commit certificates. Ledgers
-keep everything, so entries are the whole state transfer.
+The bus may drop any message, so replicas broadcast their progress and send a peer what it lacks:
+the NEW-VIEW, the stable checkpoint, or entries with their commit certificates. Ledgers keep the
+full history, so state transfer consists of entries only.
 """
 
 from engine.consensus.commit_certificate import Unproven, check_entry
@@ -24,17 +24,17 @@ from engine.consensus.view_change import check_stable
 
 
 class CatchUp:
-    """Says where this replica is, and closes gaps on both sides."""
+    """Broadcasts this replica's status, fetches missing entries and helps lagging peers."""
 
     def __init__(self, state: State, execution: Execution) -> None:
-        """Work on ``state``; fetched entries go to ``execution``."""
+        """Operate on ``state``, and pass fetched entries to ``execution``."""
         self._state = state
         self._execution = execution
         self._peers: dict[int, tuple[Status, bytes]] = {}
         self._proved: dict[int, int] = {}
-        """Up to where each peer has shown a stable checkpoint."""
+        """The newest stable checkpoint that each peer has proved."""
         self._further: set[int] = set()
-        """Peers that spoke of a newer epoch, whose signatures cannot be checked yet."""
+        """Peers that sent messages of a newer epoch, whose signatures cannot be verified yet."""
         self._said: tuple[object, ...] = ()
         self._said_ms: int | None = None
         self._gap_ms: int | None = None
@@ -45,17 +45,17 @@ class CatchUp:
         self._answered: dict[int, int] = {}
 
     def behind(self) -> bool:
-        """Whether f + 1 peers, so one that is honest, executed more than this replica."""
+        """Check whether f + 1 peers, so at least one honest peer, have executed more than this replica."""
         return len(self._ahead()) >= self._state.committee.weak_quorum
 
     def shun(self) -> None:
-        """Believe the convicted nothing about where they are."""
+        """Discard the status reports of quarantined replicas."""
         for place in self._state.quarantine.places:
             self._peers.pop(place, None)
             self._heard_ms.pop(place, None)
 
     def in_touch(self) -> bool:
-        """Whether a quorum, this replica included, was heard within two idle pauses."""
+        """Check whether a quorum, including this replica, sent a status within two idle intervals."""
         s = self._state
         since = s.now_ms - 2 * s.settings.idle_status_ms
         heard = sum(heard_ms >= since for heard_ms in self._heard_ms.values())
@@ -64,16 +64,16 @@ class CatchUp:
     def _ahead(self) -> list[int]:
         executed = self._state.executed
         ahead = {peer for peer, (it, _) in self._peers.items() if it.executed > executed}
-        # Who shows a stable checkpoint beyond this replica can give it the entries too.
+        # A peer with a stable checkpoint ahead of this replica can also supply the entries.
         ahead.update(peer for peer, number in self._proved.items() if number > executed)
-        # So can, most likely, who speaks of an epoch that has not begun here.
+        # A peer in a newer epoch can most likely supply them too.
         ahead |= self._further
         return sorted(ahead - self._state.quarantine.places) if ahead else []
 
-    # --- saying ------------------------------------------------------------------------------
+    # --- sending ----------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Say where this replica is when it is time; ask for what it lacks."""
+        """Broadcast this replica's status if it is due, and fetch missing entries."""
         self._answered.clear()
         self._say()
         s = self._state
@@ -122,13 +122,13 @@ class CatchUp:
         self._fetch_ms = s.now_ms + s.settings.fetch_ms
         s.send(peer, Fetch(s.executed + 1, s.settings.fetch_entries))
 
-    # --- hearing -----------------------------------------------------------------------------
+    # --- receiving --------------------------------------------------------------------------------
 
     def on_status(self, status: Status, frame: bytes) -> None:
-        """Note where a peer is, and give it what it lacks.
+        """Record a peer's status, and send it the NEW-VIEW or stable checkpoint if it lacks one.
 
         Raises:
-            Refused: it is not signed.
+            Refused: The signature is invalid.
         """
         s = self._state
         if not s.committee.signed(frame, status):
@@ -154,10 +154,10 @@ class CatchUp:
         s.send(peer, packet)
 
     def on_stable(self, peer: int, packet: Stable) -> None:
-        """Take a peer's newer stable checkpoint; it counts once this replica has reached it.
+        """Accept a peer's newer stable checkpoint. It takes effect once this replica has reached it.
 
         Raises:
-            Refused: it is not proved.
+            Refused: The checkpoint's proof is invalid.
         """
         s = self._state
         if packet.checkpoint.sequence_number <= s.checkpoints.stable.sequence_number:
@@ -168,7 +168,7 @@ class CatchUp:
         self._execution.settle()
 
     def on_other_epoch(self, peer: int, epoch: int, handover: StableCheckpoint | None) -> None:
-        """Show a peer in an older epoch how that one ended; tell one in a newer one of this one."""
+        """Send a peer in an older epoch that epoch's final checkpoint. Send our status if the peer is ahead."""
         s = self._state
         if epoch > s.committee.epoch:
             self._further.add(peer)
@@ -177,7 +177,7 @@ class CatchUp:
             self._help(peer, Stable(handover))
 
     def on_fetch(self, peer: int, packet: Fetch) -> None:
-        """Have entries read from the ledger for a peer."""
+        """Serve ledger entries to a peer, within the rate limit."""
         s = self._state
         if packet.first > s.executed or self._answers_enough(peer):
             return
@@ -186,10 +186,10 @@ class CatchUp:
             s.out.append(Serve(s.committee.ids[peer], packet.first, limit))
 
     def on_entries(self, peer: int, packet: Entries) -> None:
-        """Execute fetched entries that are next and proved.
+        """Verify and execute the fetched entries that are next in sequence.
 
         Raises:
-            Refused: one of them is not proved.
+            Refused: An entry's commit certificate is invalid.
         """
         s = self._state
         before = s.executed
@@ -216,7 +216,7 @@ class CatchUp:
             self._fetch(peer)
 
     def on_fetch_batches(self, peer: int, packet: FetchBatches) -> None:
-        """Give a peer batches that it lacks and are known here: as much as one batch may hold."""
+        """Send a peer the requested batches that this replica has, up to the size limit of one batch."""
         s = self._state
         if self._answers_enough(peer):
             return

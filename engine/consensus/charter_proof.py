@@ -1,8 +1,8 @@
-"""How whoever does not follow the log learns of a new epoch: a charter with its quorum (pure).
+"""Proof of a new epoch for processes that do not follow the log. No I/O.
 
-The chain digest at the end of an epoch is the digest of the charter that follows. So the CHECKPOINTs
-by which a quorum of the old epoch settled its last entry prove the charter, to an actuator and to
-every other author too.
+The chain digest at the end of an epoch is the digest of the next epoch's configuration. A quorum's
+CHECKPOINT messages for the last entry therefore prove that configuration to the actuator and to
+every other client.
 """
 
 from engine.consensus.committee import Committee, Refused
@@ -14,10 +14,10 @@ __all__ = ["succeeding"]
 
 
 def succeeding(began: Began, committee: Committee) -> Committee:
-    """The committee of the epoch after ``committee``'s, which ``began`` proves.
+    """Verify ``began`` and return the committee of the epoch that follows that of ``committee``.
 
     Raises:
-        Refused: it is of another epoch than the next one, or a quorum did not sign it.
+        Refused: ``began`` is not for the next epoch, or a quorum did not sign it.
     """
     charter = began.charter
     if charter.cluster != committee.cluster or charter.epoch != committee.epoch + 1:

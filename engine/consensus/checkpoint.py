@@ -1,4 +1,4 @@
-"""Which checkpoint is stable: the newest that a quorum signed and this replica reached."""
+"""Tracking of the stable checkpoint: the newest that a quorum signed and this replica has reached."""
 
 from engine.consensus.committee import Committee
 from engine.consensus.log import certificate_of
@@ -6,17 +6,17 @@ from engine.consensus.messages import Ballot, StableCheckpoint
 
 
 class Diverged(RuntimeError):
-    """A quorum has another history than this replica, which must stop for people to look.
+    """This replica's history differs from a quorum's. It must stop so that an operator can investigate.
 
-    Either more than f replicas lie or its own state is damaged.
+    Either more than f replicas are Byzantine, or this replica's state is corrupt.
     """
 
 
 class Checkpoints:
-    """CHECKPOINT votes above the stable one, and the chain digests this replica arrived at."""
+    """The CHECKPOINT votes above the stable checkpoint, and this replica's own chain digests for them."""
 
     def __init__(self, committee: Committee) -> None:
-        """Start where the epoch begins, which is stable without votes."""
+        """Start at the beginning of the epoch, which is stable without votes."""
         self._committee = committee
         self.stable = StableCheckpoint(*committee.base, ())
         self.votes: dict[int, dict[int, Ballot]] = {}
@@ -24,17 +24,17 @@ class Checkpoints:
         self._offered: StableCheckpoint | None = None
 
     def reach(self, number: int, chain: bytes) -> None:
-        """Note that this replica executed up to a checkpoint."""
+        """Record that this replica has executed up to the checkpoint ``number``."""
         self._reached[number] = chain
 
     def offer(self, stable: StableCheckpoint) -> None:
-        """Note a checked proof; it counts as soon as this replica has reached it."""
+        """Record a verified stable checkpoint. It takes effect once this replica has reached it."""
         newest = self._offered.sequence_number if self._offered else 0
         if stable.sequence_number > max(newest, self.stable.sequence_number):
             self._offered = stable
 
     def count(self, number: int) -> None:
-        """See whether the votes for ``number`` make it stable."""
+        """Offer ``number`` as the stable checkpoint if a quorum has voted for it."""
         votes = self.votes.get(number, {})
         for chain in sorted({ballot.digest for ballot in votes.values()}):
             if proof := certificate_of(
@@ -43,10 +43,10 @@ class Checkpoints:
                 self.offer(StableCheckpoint(number, chain, proof))
 
     def advance(self) -> bool:
-        """Take the offered checkpoint as stable if it was reached; True when it moved.
+        """Adopt the offered checkpoint if this replica has reached it. Return True if it was adopted.
 
         Raises:
-            Diverged: this replica reached it with another chain digest.
+            Diverged: This replica reached the checkpoint with a different chain digest.
         """
         offered = self._offered
         if offered is None or offered.sequence_number not in self._reached:
@@ -61,7 +61,7 @@ class Checkpoints:
         return True
 
     def adopt(self, stable: StableCheckpoint) -> None:
-        """Set the stable checkpoint, as advanced to or as read from disk; forget what is below."""
+        """Set the stable checkpoint, and discard the votes and digests up to it."""
         self.stable = stable
         number = stable.sequence_number
         self.votes = {key: value for key, value in self.votes.items() if key > number}

@@ -1,4 +1,4 @@
-"""How an author gets operations ordered: signs them, sends them, insists until it is done."""
+"""The consensus client: signs operations, submits them and retries until they are ordered."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -17,19 +17,19 @@ from engine.signing import Domain, Signer, Verifier
 from engine.vocabulary import AuthorId, Operation, Signed, Submission
 
 FIRST_PAUSE_S = 0.25
-"""A decision takes some 20 ms; whoever hears nothing for ten times that says it again."""
+"""A decision takes about 20 ms, so the client resends after about ten times that."""
 LAST_PAUSE_S = 2.0
 MOST_UNDER_WAY = 64
 MOST_WAITING = 256
 
 
 class Overloaded(RuntimeError):
-    """More submissions wait than may; nothing of this one was sent, try again later."""
+    """Too many submissions are waiting. This one was not sent and can be retried later."""
 
 
 @dataclass
 class _UnderWay:
-    """One submission and who said where it stands."""
+    """A submission in flight, with the sequence number that each replica reported for it."""
 
     done: asyncio.Event = field(default_factory=asyncio.Event)
     said: dict[int, int] = field(default_factory=dict)
@@ -37,7 +37,7 @@ class _UnderWay:
 
 
 class Submitter:
-    """One author's way into the log."""
+    """Submits one author's operations to the log."""
 
     def __init__(
         self,
@@ -50,10 +50,10 @@ class Submitter:
         *,
         after: int = 0,
     ) -> None:
-        """Submit as ``author``; counters rise from the wall clock and from ``after``.
+        """Submit as ``author``, with counters that exceed both the wall clock and ``after``.
 
-        ``after`` is a counter that was surely used before, where the author knows one: it keeps
-        counters rising although the wall clock was set back between two runs.
+        ``after`` is a counter that the author is known to have used. It keeps counters increasing
+        even if the wall clock was set back across a restart.
         """
         self._bus = bus
         self._signer = signer
@@ -61,9 +61,9 @@ class Submitter:
         self._committee = Committee(genesis, verifier)
         self._cluster = genesis.cluster
         self.on_charter: Callable[[Began], None] = lambda _: None
-        """Hears of each new epoch, with the proof that it began."""
+        """Callback for each new epoch. It receives the proof that the epoch began."""
         self.charters: Callable[[], Sequence[Began]] = tuple
-        """All beginnings that somebody has kept; asked when one was missed on the bus."""
+        """Callback that returns all stored epoch proofs. It is used when one was missed on the bus."""
         self._clock = clock
         self._counter = after
         self._under_way: dict[int, _UnderWay] = {}
@@ -72,18 +72,18 @@ class Submitter:
         self._subscribed = False
 
     async def run(self) -> None:
-        """Hear what the agents say was ordered, until cancelled."""
+        """Receive the agents' replies until cancelled."""
         await self._subscribe()
         await asyncio.Event().wait()
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Have ``operations`` ordered as one submission; returns their sequence number.
+        """Submit ``operations`` as one submission, and return its sequence number once it is ordered.
 
-        Insists for ever: bound it with ``asyncio.timeout``. What was sent may still be ordered
-        after that.
+        Retries forever, so wrap the call in ``asyncio.timeout``. The submission may still be
+        ordered after the timeout.
 
         Raises:
-            Overloaded: too many wait already.
+            Overloaded: Too many submissions are already waiting.
         """
         if self._waiting >= MOST_WAITING:
             raise Overloaded(f"{self._author}: {self._waiting} submissions wait to be ordered")
@@ -101,8 +101,8 @@ class Submitter:
         epoch, frame = -1, b""
         try:
             while True:
-                # The same words under the same number, for the epoch that counts them: the one
-                # that is ordered first is the only one that counts.
+                # Sign again for a new epoch, with the same counter. Only the copy that is ordered
+                # first takes effect.
                 if epoch != self._committee.epoch:
                     epoch, frame = self._committee.epoch, self._signed(counter, operations)
                 await self._bus.publish(f"submit.{self._author}", frame)
@@ -122,9 +122,9 @@ class Submitter:
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
     def follow(self, began: Began) -> None:
-        """Speak in the epoch that ``began`` proves, if it is the next one."""
+        """Switch to the epoch that ``began`` proves, if it is the next one."""
         if began.charter.epoch > self._committee.epoch + 1:
-            # One was missed: whoever keeps them all is asked.
+            # An epoch was missed: catch up from the stored proofs.
             for earlier in self.charters():
                 if earlier.charter.epoch == self._committee.epoch + 1:
                     self._follow(earlier)
@@ -139,10 +139,10 @@ class Submitter:
         self.on_charter(began)
 
     def speak_in(self, constitution: Genesis) -> None:
-        """Speak in the epoch of ``constitution``, of which the caller is sure."""
+        """Switch to the epoch of ``constitution``, which the caller has verified."""
         self._committee = self._committee.amended(constitution)
         for waiting in self._under_way.values():
-            # Words of the old epoch are not added to those of the new one.
+            # Replies from the old epoch must not be counted together with those from the new one.
             waiting.said.clear()
 
     def _next_counter(self) -> int:
@@ -169,7 +169,7 @@ class Submitter:
             notice = self._committee.read(payload)
             if not isinstance(notice, Ordered):
                 return
-            # Whoever tells what is known by now need not be checked.
+            # Skip the signature check if no submission in the reply is still awaited.
             own = [
                 counter
                 for author, counter in notice.submissions
@@ -182,7 +182,7 @@ class Submitter:
         for counter in own:
             waiting = self._under_way[counter]
             waiting.said[notice.replica] = notice.sequence_number
-            # f + 1 agents that say the same include an honest one.
+            # f + 1 matching replies include one from an honest agent.
             agreeing = list(waiting.said.values()).count(notice.sequence_number)
             if agreeing >= self._committee.weak_quorum:
                 waiting.number = notice.sequence_number

@@ -1,4 +1,4 @@
-"""Whose submissions are ordered already, and which still wait."""
+"""Deduplication of ordered submissions, and the queue of pending ones."""
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -11,14 +11,14 @@ from engine.codec import Malformed, opener_of
 from engine.vocabulary import AuthorId, Digest, Entry, Submission
 
 Key = tuple[AuthorId, int]
-"""(author, counter): names a submission for ever."""
+"""The unique ID of a submission: (author, counter)."""
 
 REMEMBERED_PER_AUTHOR = 1024
-"""Counters kept by author. Older ones count as ordered; nobody has that many under way."""
+"""Number of counters kept per author. Older ones count as ordered; no author has this many in flight."""
 
 
 class Heading(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
-    """A ``Submission`` as consensus reads it: what it asks for is ordered as it came, unread."""
+    """A ``Submission`` whose operations are left undecoded, since consensus does not interpret them."""
 
     cluster: Digest
     epoch: int
@@ -28,18 +28,18 @@ class Heading(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unk
 
 
 Known = Callable[[bytes], Key | None]
-"""Which submission a frame is known to hold, where somebody has read it already."""
+"""Cache lookup that returns the key of an already decoded frame, or None."""
 
 open_heading = opener_of(Heading)
-"""The heading of the submission inside a frame; raises ``Malformed`` when there is none."""
+"""Decode the header of the submission in a frame. Raises ``Malformed`` if it is invalid."""
 _open_submission = opener_of(Submission)
 
 
 def submission_in(frame: bytes) -> Submission:
-    """The whole submission inside ``frame``, its signature not checked.
+    """Decode the whole submission in ``frame`` without verifying its signature.
 
     Raises:
-        Malformed: there is none.
+        Malformed: The frame does not contain a submission.
     """
     return _open_submission(frame)
 
@@ -49,32 +49,31 @@ def _unread(_frame: bytes) -> None:
 
 
 class Counted(msgspec.Struct, frozen=True):
-    """What a ``ClientTable`` knows of one author."""
+    """One author's entry in a ``ClientTable``, in serializable form."""
 
     author: AuthorId
     floor: int
     counters: tuple[int, ...]
-    """Those that are remembered, lowest first,"""
+    """The remembered counters, lowest first."""
     numbers: tuple[int, ...]
-    """and where each was ordered."""
+    """The sequence number at which each counter was ordered."""
 
 
 class ClientTable:
-    """What has been ordered, as every replica concludes from the ledger alone.
+    """The submissions that were already ordered, derived from the ledger alone.
 
-    A submission may stand in the ledger twice, because two views may both have put it into a batch;
-    only the first one counts, and ``fresh`` is the one place that says which that is.
+    A submission can appear in the ledger twice, because two views may both have put it in a batch.
+    Only the first occurrence takes effect, and ``fresh`` is the single place that decides this.
     """
 
     def __init__(self) -> None:
-        """Start with nothing ordered."""
         self._ordered: dict[AuthorId, dict[int, int]] = {}
         self._lowest: dict[AuthorId, list[int]] = {}
-        """The same counters as heaps: the lowest is the first to be forgotten."""
+        """Each author's counters as a heap, so that the lowest is evicted first."""
         self._floor: dict[AuthorId, int] = {}
 
     def kept(self) -> tuple[Counted, ...]:
-        """All that it knows, in one order."""
+        """Return the table's contents in a deterministic order."""
         found = []
         for author in sorted(self._ordered):
             pairs = sorted(self._ordered[author].items())
@@ -84,21 +83,21 @@ class ClientTable:
 
     @classmethod
     def knowing(cls, kept: Iterable[Counted]) -> "ClientTable":
-        """A table that goes on with what another one knew."""
+        """Restore a table from the output of ``kept``."""
         table = cls()
         for it in kept:
             table._ordered[it.author] = dict(zip(it.counters, it.numbers, strict=True))
-            table._lowest[it.author] = list(it.counters)  # Sorted, and so a heap.
+            table._lowest[it.author] = list(it.counters)  # A sorted list is a valid heap.
             if it.floor >= 0:
                 table._floor[it.author] = it.floor
         return table
 
     def number_of(self, key: Key) -> int | None:
-        """The sequence number at which ``key`` was ordered, as far as it is remembered."""
+        """Return the sequence number at which ``key`` was ordered, or None if it is not in the table."""
         return self._ordered.get(key[0], {}).get(key[1])
 
     def knows(self, key: Key) -> bool:
-        """Whether ``key`` was ordered, or is so old that it counts as ordered."""
+        """Check whether ``key`` was ordered, or is so old that it counts as ordered."""
         author, counter = key
         counters = self._ordered.get(author)
         return counters is not None and (
@@ -106,28 +105,28 @@ class ClientTable:
         )
 
     def floor(self, author: AuthorId) -> int:
-        """Counters of ``author`` up to this one count as ordered."""
+        """Return the counter up to which all submissions of ``author`` count as ordered."""
         return self._floor.get(author, -1)
 
     def newest(self, author: AuthorId) -> int:
-        """The highest counter of ``author`` that was ordered; 0 when there is none."""
+        """Return the highest ordered counter of ``author``, or 0 if there is none."""
         return max(self._ordered.get(author, {}), default=0)
 
     def note(self, entry: Entry, known: Known = _unread) -> tuple[Key, ...]:
-        """Note the next ``entry``; which of its submissions had not been ordered before.
+        """Record the next ``entry``, and return the keys of its submissions that were not ordered before.
 
-        ``known`` may save reading some of them again.
+        ``known`` is a cache that avoids decoding frames again.
         """
         return tuple(self._fresh(entry, known))
 
     def fresh(self, entry: Entry) -> tuple[Submission, ...]:
-        """Like ``note``, the submissions themselves, without what nobody can make sense of."""
+        """Record the next ``entry``, and return its new submissions, skipping malformed ones."""
         return tuple(submission for submission, _ in self.fresh_frames(entry))
 
     def fresh_frames(
         self, entry: Entry, known: Known = _unread
     ) -> tuple[tuple[Submission, bytes], ...]:
-        """Like ``fresh``, each with its encoded ``Signed`` form."""
+        """Record the next ``entry``, and return each new submission with its encoded ``Signed`` frame."""
         found = []
         for frame in self._fresh(entry, known).values():
             with suppress(Malformed):
@@ -142,7 +141,7 @@ class ClientTable:
                 try:
                     heading = open_heading(frame)
                 except Malformed:
-                    continue  # A quorum ordered it all the same: it names nobody.
+                    continue  # A quorum ordered this frame, but it has no readable author.
                 key = heading.author, heading.counter
             if not self.knows(key):
                 self._keep(key, entry.sequence_number)
@@ -167,28 +166,28 @@ class Waiting(msgspec.Struct, gc=False):
     frame: bytes
     since_ms: int
     proposed: bool = False
-    """In a batch of the current view, so the primary does not propose it again."""
+    """Whether it is in a batch of the current view, so that the primary does not propose it again."""
     relayed_ms: int = 0
     relay_pause_ms: int = 0
-    """0 until it was handed to the primary; later it goes to everyone."""
+    """Delay until the next relay. 0 before the first relay, which goes to the primary; later ones go to all."""
 
 
 @dataclass
 class Pending:
-    """Submissions that are not ordered yet, oldest first; bounded, by author too."""
+    """The submissions that are not ordered yet, oldest first. Bounded in total and per author."""
 
     most: int
     most_per_author: int
     most_bytes_per_author: int
     waiting: dict[Key, Waiting] = field(default_factory=dict)
     unproposed: int = 0
-    """How many of them are in no batch of the current view."""
+    """Number of submissions that are not in any batch of the current view."""
     _by_author: dict[AuthorId, int] = field(default_factory=dict)
     _bytes: dict[AuthorId, int] = field(default_factory=dict)
-    """By author, like the number of submissions."""
+    """Total size of each author's pending submissions."""
 
     def add(self, key: Key, frame: bytes, now_ms: int) -> bool:
-        """Keep a submission; False when there is no room for it."""
+        """Queue a submission. Return False if a limit is reached."""
         author = key[0]
         count = self._by_author.get(author, 0)
         size = self._bytes.get(author, 0) + len(frame)
@@ -203,7 +202,7 @@ class Pending:
         return True
 
     def discard(self, key: Key) -> None:
-        """Forget a submission, if it is there."""
+        """Remove a submission if it is queued."""
         item = self.waiting.pop(key, None)
         if item is not None:
             self.unproposed -= not item.proposed
@@ -211,27 +210,27 @@ class Pending:
             self._bytes[key[0]] -= len(item.frame)
 
     def discard_up_to(self, author: AuthorId, floor: int) -> None:
-        """Forget what ``author`` has waiting with counters up to ``floor``."""
+        """Remove the submissions of ``author`` with counters up to ``floor``."""
         if floor < 0 or not self._by_author.get(author):
             return
         for key in [key for key in self.waiting if key[0] == author and key[1] <= floor]:
             self.discard(key)
 
     def mark(self, keys: Iterable[Key]) -> None:
-        """Note that these are in a batch of the current view."""
+        """Mark these submissions as included in a batch of the current view."""
         for key in keys:
             if (item := self.waiting.get(key)) is not None:
                 self.unproposed -= not item.proposed
                 item.proposed = True
 
     def enter_view(self) -> None:
-        """Nothing is in a batch of the new view yet."""
+        """Mark all submissions as not yet proposed, at the start of a new view."""
         for item in self.waiting.values():
             item.proposed = False
         self.unproposed = len(self.waiting)
 
     def cut(self, count: int, size: int) -> tuple[tuple[Key, ...], tuple[bytes, ...]]:
-        """The next batch: the oldest that are in none, at most ``count`` and ``size`` bytes."""
+        """Return the next batch: the oldest unproposed submissions, up to ``count`` and ``size`` bytes."""
         keys: list[Key] = []
         frames: list[bytes] = []
         for key, item in self.waiting.items():

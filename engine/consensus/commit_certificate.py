@@ -1,4 +1,4 @@
-"""The proofs a ledger carries, checked by anyone who has the genesis: pure, used offline too."""
+"""Verification of a ledger's commit certificates and seals, using only the genesis. No I/O."""
 
 from collections.abc import Iterable
 
@@ -12,11 +12,11 @@ from engine.vocabulary import Entry
 
 
 class Unproven(ValueError):
-    """An entry or a seal whose proof does not hold; the message says what is wrong with it."""
+    """The proof of an entry or a seal is invalid. The message gives the reason."""
 
 
 class Seal(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A quorum's word that its ledger ends here: signed Status messages at one head."""
+    """Proof of where a ledger ends: a quorum's signed Status messages for the same head."""
 
     sequence_number: int
     chain: bytes
@@ -24,10 +24,10 @@ class Seal(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 def check_entry(entry: Entry, committee: Committee) -> None:
-    """Check that a quorum of ``committee`` committed ``entry``, and that it shows no vote more.
+    """Check that exactly a quorum of ``committee`` signed COMMIT votes for ``entry``.
 
     Raises:
-        Unproven: the commit certificate does not prove it.
+        Unproven: The commit certificate is invalid.
     """
     if entry.sequence_number < 1:
         raise Unproven(f"entry {entry.sequence_number}: numbers begin at 1")
@@ -55,10 +55,10 @@ def check_entry(entry: Entry, committee: Committee) -> None:
 
 
 def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier: Verifier) -> None:
-    """Check that a quorum says that the ledger ends at ``head`` with ``chain``.
+    """Check that a quorum attests that the ledger ends at ``head`` with the digest ``chain``.
 
     Raises:
-        Unproven: the seal is for another head, or no quorum signed it.
+        Unproven: The seal is for another head, or a quorum did not sign it.
     """
     if (seal.sequence_number, seal.chain) != (head, chain):
         raise Unproven(
@@ -74,7 +74,7 @@ def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier:
 def seal_from(
     frames: Iterable[bytes], head: int, chain: bytes, committee: Committee
 ) -> Seal | None:
-    """The seal at ``head`` that the signed Status messages among ``frames`` make, if they do."""
+    """Build a seal for ``head`` from the signed Status messages in ``frames``. None without a quorum."""
     good: dict[int, bytes] = {}
     for frame in frames:
         try:

@@ -1,4 +1,4 @@
-"""Who the replicas are, and whether a frame was really signed by one of them."""
+"""The replicas of an epoch, and verification of their signed frames."""
 
 from collections.abc import Callable
 from functools import lru_cache
@@ -14,26 +14,26 @@ from engine.signing import Domain, Signer, Verifier
 from engine.vocabulary import AgentId, Signed
 
 _CONSENSUS, _SUBMISSION = Domain.CONSENSUS, Domain.SUBMISSION
-"""Asked for once: to ask an ``Enum`` for a member costs as much as to decode a vote."""
+"""Looked up once, because accessing an ``Enum`` member costs as much as decoding a vote."""
 MOST_DIGESTS = 32
-"""Batches whose digest is remembered: as many as are under way, several times over."""
+"""Number of cached batch digests, which is more than the number of batches in flight."""
 
 
 class Refused(ValueError):
-    """A frame that is not taken; the message says why. It accuses nobody."""
+    """A frame was rejected, for the reason in the message. This is not evidence against its sender."""
 
 
 class OtherEpoch(Refused):
-    """A frame of another epoch of this cluster; its signature was not checked."""
+    """The frame belongs to another epoch of this cluster. Its signature was not verified."""
 
     def __init__(self, epoch: int) -> None:
-        """``epoch`` is the one that the frame names."""
+        """Record ``epoch``, the epoch that the frame belongs to."""
         super().__init__("of another epoch")
         self.epoch = epoch
 
 
 class Committee:
-    """The members of one cluster and epoch, with the verifier all of them use."""
+    """The replicas of one cluster and epoch. Signs and verifies their messages."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class Committee:
         verifier: Verifier,
         unpack: Callable[[bytes], Packet] = decode_packet,
     ) -> None:
-        """Take the members from ``genesis``; ``unpack`` is how everyone here decodes packets."""
+        """Take the members from ``genesis``. ``unpack`` decodes packets."""
         self.genesis = genesis
         self.n = genesis.n
         self.f = genesis.f
@@ -50,26 +50,26 @@ class Committee:
         self.cluster = genesis.cluster
         self.epoch = genesis.epoch
         self.base = genesis.base
-        """The entry that this epoch begins after, and the chain digest that it begins with."""
+        """The number of the entry before this epoch, and the chain digest that this epoch starts from."""
         self.ids: tuple[AgentId, ...] = tuple(member.id for member in genesis.agents)
         self._keys = tuple(member.public_key for member in genesis.agents)
         self._author_keys = genesis.author_keys()
         self.place_of = {agent: place for place, agent in enumerate(self.ids)}.get
-        """The replica number of an agent, or None for a stranger."""
+        """Return an agent's replica number, or None if it is not a member."""
         self.verifier = verifier
         self.unpack = unpack
         self.digest_of = lru_cache(MOST_DIGESTS)(batch_digester(self.cluster, self.epoch))
-        """What replicas vote on, by batch."""
+        """Return the digest of a batch, which is the value that replicas vote on."""
         self._following: Committee | None = None
         self._messages: Readings[AnyMessage] = Readings()
         self._submissions: Readings[Key] = Readings()
-        """Frames whose signature was found good."""
+        """Cache of the frames whose signature was verified."""
         self._known_message = self._messages.get
         self.known_submission = self._submissions.get
-        """Which submission a frame holds that was found good; None for any other frame."""
+        """Return the submission key of an already verified frame, or None for any other frame."""
 
     def amended(self, charter: Genesis) -> "Committee":
-        """Whoever counts from ``charter`` on: other keys; n, f and the quorum stay as they are."""
+        """Return the committee of the epoch ``charter``. Keys may change, but n, f and the quorum do not."""
         following = self._following
         if following is None or following.genesis != charter:
             following = self._following = Committee(charter, self.verifier, self.unpack)
@@ -78,23 +78,23 @@ class Committee:
         return following
 
     def key_of(self, replica: int) -> bytes:
-        """The public key of a replica by its number."""
+        """Return the public key of the replica with this number."""
         return self._keys[replica]
 
     def primary_of(self, view: int) -> int:
-        """The replica that leads ``view``: fixed for ever, whatever anyone is accused of."""
+        """Return the primary of ``view``. The rotation is fixed, even if a replica is quarantined."""
         return view % self.n
 
     def sign(self, signer: Signer, message: Message) -> bytes:
-        """The encoded ``Signed`` around ``message``."""
+        """Sign ``message`` and return it as an encoded ``Signed``."""
         payload = encode(message)
         return encode(Signed(payload, signer.sign(_CONSENSUS, payload)))
 
     def read(self, frame: bytes) -> AnyMessage:
-        """The message inside ``frame``, its signature not yet checked.
+        """Decode the message in ``frame`` without verifying its signature.
 
         Raises:
-            Refused: malformed, or of another cluster or epoch, or of no member.
+            Refused: The frame is malformed, from another cluster or epoch, or not from a member.
         """
         try:
             message = open_message(frame)
@@ -109,7 +109,7 @@ class Committee:
         return message
 
     def signed(self, frame: bytes, message: AnyMessage) -> bool:
-        """Whether the replica that ``message`` names signed ``frame``, from which it was read."""
+        """Check whether the sender named in ``message`` signed ``frame``, from which it was decoded."""
         if self._known_message(frame) is not None:
             return True
         payload, signature = parts_of(frame)
@@ -120,10 +120,10 @@ class Committee:
         return True
 
     def open(self, frame: bytes) -> AnyMessage:
-        """The message inside ``frame``, signed by the member that it names.
+        """Decode the message in ``frame`` and verify its signature.
 
         Raises:
-            Refused: it cannot be read or its signature is wrong.
+            Refused: The frame cannot be decoded or its signature is invalid.
         """
         known = self._known_message(frame)
         if known is not None:
@@ -134,10 +134,10 @@ class Committee:
         return message
 
     def read_submission(self, frame: bytes) -> Key:
-        """Which submission ``frame`` holds, its signature not yet checked.
+        """Return the key of the submission in ``frame`` without verifying its signature.
 
         Raises:
-            Refused: malformed, of another cluster or epoch, or of an unknown author.
+            Refused: The frame is malformed, from another cluster or epoch, or from an unknown author.
         """
         known = self.known_submission(frame)
         if known is not None:
@@ -155,10 +155,10 @@ class Committee:
         return heading.author, heading.counter
 
     def check_submission(self, frame: bytes, key: Key) -> None:
-        """Check that the author of ``key`` signed ``frame``, from which it was read.
+        """Check that the author in ``key`` signed ``frame``, from which the key was decoded.
 
         Raises:
-            Refused: the signature is wrong.
+            Refused: The signature is invalid.
         """
         if self.known_submission(frame) is not None:
             return
@@ -169,10 +169,10 @@ class Committee:
         self._submissions.keep(frame, key)
 
     def open_submission(self, frame: bytes) -> Key:
-        """Which submission ``frame`` holds, signed by its author.
+        """Verify the submission in ``frame`` and return its key.
 
         Raises:
-            Refused: it cannot be read or its signature is wrong.
+            Refused: The frame cannot be decoded or its signature is invalid.
         """
         key = self.read_submission(frame)
         self.check_submission(frame, key)

@@ -1,8 +1,9 @@
-"""What replicas vote on, and what names a whole history: pure.
+"""Batch digests, which replicas vote on, and the hash chain that identifies a history. No I/O.
 
-The digest of a batch depends on cluster, epoch and content only, never on view or sequence number.
-The chain digest is ``chain_k = H(chain_(k-1), k, digest of batch k)`` with ``chain_0`` the cluster
-id, so two ledgers with one chain digest are one history, whichever votes they carry.
+A batch digest depends only on cluster, epoch and content, never on view or sequence number. The
+chain digest is ``chain_k = H(chain_(k-1), k, digest of batch k)``, where ``chain_0`` is the cluster
+ID. Two ledgers with the same chain digest have the same history, even if they store different
+votes.
 """
 
 from collections.abc import Callable
@@ -15,22 +16,22 @@ _link = digester_of("chain")
 
 
 def batch_digester(cluster: bytes, epoch: int) -> Callable[[Batch], Digest]:
-    """What replicas of one cluster and epoch vote on, by batch."""
+    """Return a function that computes batch digests for one cluster and epoch."""
     digest = digester_of("batch", cluster, epoch.to_bytes(8, "big"))
     return lambda batch: digest(*batch)
 
 
 def batch_digest(cluster: bytes, epoch: int, batch: Batch) -> Digest:
-    """What replicas vote on."""
+    """Return the digest of ``batch``, which is the value that replicas vote on."""
     return batch_digester(cluster, epoch)(batch)
 
 
 def chain_link(previous: bytes, sequence_number: int, digest: bytes) -> Digest:
-    """The chain digest after a batch with ``digest`` at ``sequence_number``."""
+    """Return the chain digest after appending the batch ``digest`` at ``sequence_number``."""
     return _link(previous, sequence_number.to_bytes(8, "big"), digest)
 
 
 def chain_after(previous: bytes, entry: Entry, cluster: bytes, epoch: int) -> Digest:
-    """The chain digest after ``entry``."""
+    """Return the chain digest after appending ``entry``."""
     digest = batch_digest(cluster, epoch, entry.batch)
     return chain_link(previous, entry.sequence_number, digest)

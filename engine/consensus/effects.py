@@ -1,4 +1,4 @@
-"""What goes into a replica and what comes out: plain values, the whole interface of the core."""
+"""The interface of the consensus core: input events, vote log records and output effects."""
 
 import msgspec
 
@@ -9,27 +9,27 @@ from engine.vocabulary import AgentId, Entry
 
 
 class Value(msgspec.Struct, frozen=True, gc=False):
-    """A plain event or effect."""
+    """Base class of the immutable events and effects."""
 
 
 # --- events ----------------------------------------------------------------------------------
 
 
 class Receive(Value, frozen=True):
-    """A packet came over the channel that only ``peer`` can write to."""
+    """A packet arrived on the channel that only ``peer`` can write to."""
 
     peer: AgentId
     frame: bytes
 
 
 class Submit(Value, frozen=True):
-    """An author asks to have an encoded ``Signed`` submission ordered."""
+    """A client submitted an encoded ``Signed`` submission for ordering."""
 
     submission: bytes
 
 
 class Tick(Value, frozen=True):
-    """The time, as a monotonic clock has it. Nothing else in a replica knows of time."""
+    """The current monotonic time. Ticks are a replica's only source of time."""
 
     now_ms: int
 
@@ -37,59 +37,59 @@ class Tick(Value, frozen=True):
 Event = Receive | Submit | Tick
 
 
-# --- what is kept across a crash ---------------------------------------------------------------
+# --- vote log records, which survive a crash ------------------------------------------------------
 
 
 class Record(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
-    """One line of the vote log."""
+    """Base class of the records in the vote log."""
 
 
 class Voted(Record, frozen=True, tag="voted"):
-    """A message that this replica signed; on disk before anyone else sees it."""
+    """A message that this replica signed. It is written to disk before it is sent."""
 
     frame: bytes
 
 
 class Accepted(Record, frozen=True, tag="accepted"):
-    """A PRE-PREPARE that this replica took, with its batch."""
+    """A PRE-PREPARE that this replica accepted, with its batch."""
 
     frame: bytes
     batch: tuple[bytes, ...]
 
 
 class Certified(Record, frozen=True, tag="certified"):
-    """A proof that something was prepared; on disk before the COMMIT that rests on it."""
+    """A prepared certificate. It is written to disk before the COMMIT that depends on it."""
 
     proof: Prepared
 
 
 class Entered(Record, frozen=True, tag="entered"):
-    """The NEW-VIEW by which this replica entered its view."""
+    """The NEW-VIEW with which this replica entered its view."""
 
     frame: bytes
 
 
 class Settled(Record, frozen=True, tag="settled"):
-    """The stable checkpoint; nothing at or below it needs votes any more."""
+    """The stable checkpoint. Votes at or below it are no longer needed."""
 
     checkpoint: StableCheckpoint
 
 
 class Began(Record, frozen=True, tag="began"):
-    """The charter under which this replica votes since, with the proof that its epoch began.
+    """The configuration of this replica's epoch, with the proof that the epoch began.
 
-    Authors are told of the epoch by the same words.
+    The same message announces the epoch to clients.
     """
 
     charter: Charter
     proof: tuple[bytes, ...]
-    """A quorum's CHECKPOINTs at the boundary; empty where entries of the new epoch told of it."""
+    """A quorum's CHECKPOINTs at the epoch boundary. Empty if the replica inferred the epoch from entries."""
 
 
 class Renounced(Record, frozen=True, tag="renounced"):
-    """Votes of this key may be lost: it votes in no view below ``view`` any more, in any epoch.
+    """Record that this key must not vote below ``view``, in any epoch, because votes may have been lost.
 
-    Written when an agent is restored from a backup, and kept for as long as its key.
+    It is written when an agent is restored from a backup, and is kept as long as the key is in use.
     """
 
     view: int
@@ -98,23 +98,23 @@ class Renounced(Record, frozen=True, tag="renounced"):
 AnyRecord = Voted | Accepted | Certified | Entered | Settled | Began | Renounced
 
 
-# --- effects, to be carried out strictly in order ----------------------------------------------
+# --- effects, to be performed strictly in order ---------------------------------------------------
 
 
 class Persist(Value, frozen=True):
-    """Append to the vote log; durable before any later effect."""
+    """Append records to the vote log. They must be durable before any later effect."""
 
     records: tuple[AnyRecord, ...]
 
 
 class Compact(Value, frozen=True):
-    """Replace the whole vote log by these, whole or not at all."""
+    """Atomically replace the whole vote log with these records."""
 
     records: tuple[AnyRecord, ...]
 
 
 class Broadcast(Value, frozen=True):
-    """Send a packet to all other replicas; ``status`` says that followers read it too."""
+    """Send a packet to all other replicas. If ``status`` is set, followers receive it too."""
 
     frame: bytes
     status: bool = False
@@ -136,51 +136,51 @@ class Serve(Value, frozen=True):
 
 
 class Execute(Value, frozen=True):
-    """Append the next entry to the ledger and hand it on; ``chain`` is the chain digest after."""
+    """Append the next entry to the ledger and announce it. ``chain`` is the chain digest after it."""
 
     entry: Entry
     chain: bytes
 
 
 class Acknowledge(Value, frozen=True):
-    """A signed ``Ordered``, for the authors."""
+    """Send a signed ``Ordered`` reply to the clients."""
 
     frame: bytes
 
 
 class ReportEvidence(Value, frozen=True):
-    """Proof that somebody lied, for the council to order if it is orderable."""
+    """Report proof of Byzantine behaviour, to be submitted to the log if it is small enough."""
 
     evidence: Evidence
 
 
 class Halted(Value, frozen=True):
-    """This replica takes no further part: proofs against more than f were found. People must look.
+    """This replica stopped voting because more than f replicas are proven Byzantine.
 
-    It still says where it is and gives others entries.
+    An operator must investigate. The replica still sends its status and serves entries.
     """
 
     proven: tuple[AgentId, ...]
 
 
 class Retired(Value, frozen=True):
-    """Another key has taken this replica's place: it takes no further part."""
+    """This replica stopped voting because its key was replaced."""
 
     epoch: int
 
 
 class Trace(Value, frozen=True):
-    """What became of one packet, for screens."""
+    """The outcome of one received packet, for display."""
 
     sender: AgentId
     kind: str
     message: AnyMessage | None = None
-    """What was signed in it, as far as that could be read."""
+    """The signed message in the packet, if it could be decoded."""
     refused: str = ""
 
     @property
     def place(self) -> Place:
-        """View, sequence number and digest; 0 or empty where it names none."""
+        """The view, sequence number and digest. Each is 0 or empty if the message does not have it."""
         return (0, 0, b"") if self.message is None else self.message.place
 
 

@@ -1,8 +1,8 @@
-"""By whose keys each entry of a log counts: the charters that follow from the log itself (pure).
+"""Tracking of epochs from the log, to determine which keys must sign each entry. No I/O.
 
-Replicas, followers and verifiers each keep one of these and feed it every entry that they have
-verified, in order. The entry that orders a change is verified by the old epoch, as is everything up
-to the boundary; from the entry after it on the new charter counts. Nothing else extends it.
+Each replica, follower and verifier has its own tracker and passes it every verified entry in order.
+The old epoch's keys sign the entry that contains a change and all entries up to the boundary. The
+new configuration applies from the next entry on. Only the log can start an epoch.
 """
 
 from collections.abc import Sequence
@@ -21,11 +21,11 @@ from engine.consensus.settings import Settings, settings_of
 from engine.vocabulary import Entry
 
 _TAGS = tuple(encode(it.__struct_config__.tag) for it in get_args(Change))
-"""One stands in every submission that holds a change: whatever lacks all need not be decoded."""
+"""Wire tags of all configuration changes. A submission that contains none need not be decoded."""
 
 
 class Kept(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What a ledger's file remembers of its epochs, so that it need not be read from the start."""
+    """Epoch state that is stored with a ledger, so that the ledger need not be read from the start."""
 
     charters: tuple[Charter, ...] = ()
     pending: tuple[Order | Seen | KeyIssuer, ...] = ()
@@ -34,7 +34,7 @@ class Kept(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class Epochs:
-    """The succession of charters, as far as a log has come."""
+    """The sequence of epoch configurations, up to the current position in the log."""
 
     def __init__(
         self,
@@ -43,15 +43,15 @@ class Epochs:
         head: tuple[int, bytes] | None = None,
         kept: Kept | None = None,
     ) -> None:
-        """Begin with the founding ``committee``, or go on at ``head`` with what was ``kept``."""
+        """Start with the genesis ``committee``, or resume at ``head`` from the saved state ``kept``."""
         chosen = settings or settings_of(committee.genesis)
         self.committees: list[Committee] = [committee]
-        """Who counts, by epoch."""
+        """The committee of each epoch, indexed by epoch number."""
         self._changes = Changes(committee.genesis, committee.verifier, chosen.checkpoint_period)
         self.head: tuple[int, bytes] = head or committee.genesis.base
-        """The entry taken last, and the chain digest after it."""
+        """The number of the last processed entry, and the chain digest after it."""
         self.boundary: int | None = None
-        """The last entry of the present epoch; None while nothing is about to change."""
+        """The number of the current epoch's last entry, or None while no change is pending."""
         for charter in kept.charters if kept else ():
             self._begin(charter)
         if kept is not None:
@@ -60,39 +60,39 @@ class Epochs:
 
     @property
     def committee(self) -> Committee:
-        """Whose signatures the next entry needs."""
+        """The committee that must sign the next entry."""
         return self.committees[-1]
 
     @property
     def constitution(self) -> Genesis:
-        """The charter, or the genesis, by which the next entry counts."""
+        """The epoch configuration, or the genesis, that applies to the next entry."""
         return self.committee.genesis
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
-        """The genesis and every charter since, by epoch."""
+        """The genesis and all later epoch configurations, in order."""
         return [committee.genesis for committee in self.committees]
 
     def last_of(self, epoch: int) -> int | None:
-        """The last entry of ``epoch``; None while it is not known."""
+        """Return the number of the last entry of ``epoch``, or None if it is not known yet."""
         if epoch + 1 < len(self.committees):
             return self.committees[epoch + 1].base[0]
         return self.boundary if epoch + 1 == len(self.committees) else None
 
     @property
     def revision(self) -> tuple[int, int]:
-        """Rises with whatever ``kept`` has to remember."""
+        """A value that increases whenever the result of ``kept`` changes."""
         return len(self.committees), len(self._changes.ordered)
 
     def committee_at(self, number: int) -> Committee:
-        """Whose signatures the entry ``number`` needs, up to the one that is next."""
+        """Return the committee that must sign entry ``number``, which may be at most the next entry."""
         for committee in reversed(self.committees):
             if committee.base[0] < number:
                 return committee
         return self.committees[0]
 
     def follows(self, previous: bytes, entry: Entry, chain: bytes) -> bool:
-        """Whether ``chain`` is the chain digest after ``entry``, with ``previous`` before it."""
+        """Check whether appending ``entry`` to the chain digest ``previous`` results in ``chain``."""
         number, committee = entry.sequence_number, self.committee_at(entry.sequence_number)
         linked = chain_link(previous, number, committee.digest_of(entry.batch))
         newest = self.constitution
@@ -101,14 +101,16 @@ class Epochs:
         return linked == chain
 
     def take(self, entry: Entry) -> bool:
-        """Note the next entry; True when an epoch begins after it.
+        """Process the next entry. Return True if a new epoch begins after it.
 
-        Its number and its certificate are the caller's to check.
+        The caller must have verified the entry's number and certificate.
         """
         digest = self.committee.digest_of(entry.batch)
         linked = chain_link(self.head[1], entry.sequence_number, digest)
         self.head = (entry.sequence_number, linked)
-        for frame in entry.batch:  # Not with ``in``: it asks first whether the tag is a number.
+        for (
+            frame
+        ) in entry.batch:  # ``find`` is faster than ``in``, which first checks for an integer.
             for tag in _TAGS:
                 if frame.find(tag) >= 0:
                     self._hear(entry.sequence_number, frame)
@@ -120,7 +122,7 @@ class Epochs:
         return True
 
     def kept(self) -> Kept:
-        """What to remember, beside the head."""
+        """Return the state that must be saved in addition to the head."""
         charters = tuple(it for it in self.constitutions if isinstance(it, Charter))
         changes = self._changes
         ordered = tuple(changes.ordered)
@@ -134,7 +136,7 @@ class Epochs:
         try:
             submission = submission_in(frame)
         except Malformed:
-            return  # A quorum ordered it all the same: nobody can make sense of it.
+            return  # A quorum ordered this frame, but it cannot be decoded.
         if submission.cluster != self.committee.cluster:
             return
         for operation in submission.operations:

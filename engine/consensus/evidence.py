@@ -1,6 +1,6 @@
-"""Proof that a replica lied: two conflicting messages, or one that contradicts its own contents.
+"""Proof that a replica is Byzantine: two conflicting signed messages, or one inconsistent message.
 
-Nothing less is evidence: a bad signature, silence or slowness accuse nobody.
+Nothing else is evidence. A bad signature, silence or slowness proves nothing against a replica.
 """
 
 from collections.abc import Callable, Sequence
@@ -29,38 +29,43 @@ from engine.signing import Verifier
 from engine.vocabulary import AgentId, Convicted, Digest, Submission
 
 Contradiction = Callable[[Submission, Submission], str]
-"""The application's word on two submissions of one author: the kind of lie that they prove, which
-no honest agent ever tells; empty for none. Must depend on the two alone."""
+"""Application callback that checks two submissions of one author for a contradiction.
+
+It returns the kind of contradiction, or an empty string for none. An honest agent must never
+trigger it, and the result must depend only on the two submissions.
+"""
 
 
 def no_contradiction(_first: Submission, _second: Submission) -> str:
-    """An application in which agents may say whatever they like."""
+    """Report no contradiction. This is the default for applications that have no such rules."""
     return ""
 
 
 BAD_NEW_VIEW = "bad-new-view"
 MOST_ORDERED_BYTES = NEW_VIEW_BYTES
-"""Both frames together: so the submission that holds them is one that replicas take. Only two
-NEW-VIEWs that begin with the same batches can be longer."""
+"""Maximum total size of both frames, so that replicas accept the submission that contains them.
+
+Only two NEW-VIEWs that start with the same batches can exceed it.
+"""
 
 
 class Evidence(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """Two signed frames that no honest replica makes both of; ``second`` is empty for one kind."""
+    """Two signed frames that no honest replica would both send. ``second`` is empty for ``bad-new-view``."""
 
     culprit: AgentId
     kind: str
-    """``double-`` and the kind of message, ``bad-new-view``, or a kind of the application's."""
+    """``double-`` plus the message kind, ``bad-new-view``, or a kind that the application defines."""
     first: bytes
     second: bytes
 
     @property
     def is_orderable(self) -> bool:
-        """Whether it fits a submission; what does not is proof all the same, for whoever has it."""
+        """Whether the evidence fits in a submission. Larger evidence is still valid locally."""
         return len(self.first) + len(self.second) <= MOST_ORDERED_BYTES
 
 
 Proof = Callable[[Convicted, Sequence[Genesis]], bool]
-"""Whether a ``Convicted`` operation proves its case to whoever knows these constitutions."""
+"""Function that checks the evidence in a ``Convicted`` operation against the epoch configurations."""
 
 
 def convicts(
@@ -68,9 +73,9 @@ def convicts(
     settings: Settings | None = None,
     contradiction: Contradiction = no_contradiction,
 ) -> Proof:
-    """Whether a ``Convicted`` operation holds evidence against its culprit, as a function.
+    """Return a function that checks whether a ``Convicted`` operation has valid evidence.
 
-    What was signed in an older epoch counts against whoever still has the key that it had there.
+    Messages from an older epoch count as evidence only if the agent still has the same key.
     """
     committees: dict[Digest, Committee] = {}
 
@@ -92,7 +97,7 @@ def convicts(
 
 
 def subject_of(message: AnyMessage) -> tuple[str, int, int] | None:
-    """What a replica may speak about only once; None for what it may repeat differently."""
+    """Return the (kind, view, number) for which a replica may sign only one value, or None if unrestricted."""
     match message:
         case Ordered():
             return None
@@ -107,7 +112,7 @@ def subject_of(message: AnyMessage) -> tuple[str, int, int] | None:
 
 
 def content_of(message: AnyMessage) -> bytes:
-    """What it says about its subject."""
+    """Return the value that the message asserts, for comparison with another of the same subject."""
     match message:
         case PrePrepare() | Prepare() | Commit():
             return message.digest
@@ -118,7 +123,7 @@ def content_of(message: AnyMessage) -> bytes:
 
 
 def conflict(first: bytes, second: bytes, committee: Committee) -> Evidence | None:
-    """The evidence that two frames make, if both are signed and contradict each other."""
+    """Return evidence if one replica signed both frames and they conflict, or else None."""
     try:
         one, other = committee.open(first), committee.open(second)
     except Refused:
@@ -133,7 +138,7 @@ def conflict(first: bytes, second: bytes, committee: Committee) -> Evidence | No
 
 
 def shortest_conflict(first: bytes, second: bytes, committee: Committee) -> Evidence | None:
-    """As ``conflict``, but by two of the PRE-PREPAREs in two NEW-VIEWs where those contradict too."""
+    """Return the same as ``conflict``, but reduce two NEW-VIEWs to two conflicting PRE-PREPAREs if possible."""
     whole = conflict(first, second, committee)
     if whole is None or whole.kind != f"double-{NewView.kind}":
         return whole
@@ -146,7 +151,7 @@ def shortest_conflict(first: bytes, second: bytes, committee: Committee) -> Evid
 
 
 def _headers(frames: Sequence[bytes], committee: Committee) -> dict[int, bytes]:
-    """The PRE-PREPAREs among frames that nobody has checked, by sequence number."""
+    """Return the PRE-PREPAREs among unverified frames, by sequence number."""
     found: dict[int, bytes] = {}
     for frame in frames:
         with suppress(Refused):
@@ -157,7 +162,7 @@ def _headers(frames: Sequence[bytes], committee: Committee) -> dict[int, bytes]:
 
 
 def bad_new_view(frame: bytes, committee: Committee, window: int) -> Evidence | None:
-    """The evidence that one signed NEW-VIEW makes, if it contradicts its own contents."""
+    """Return evidence if ``frame`` is a signed NEW-VIEW that is inconsistent, or else None."""
     try:
         message = committee.open(frame)
     except Refused:
@@ -174,9 +179,9 @@ def bad_new_view(frame: bytes, committee: Committee, window: int) -> Evidence | 
 def contradicts(
     first: bytes, second: bytes, committees: Sequence[Committee], contradiction: Contradiction
 ) -> Evidence | None:
-    """The evidence that two signed submissions of one agent make, if they contradict each other.
+    """Return evidence if two signed submissions of one agent contradict each other, or else None.
 
-    They may be of two epochs in both of which the agent has the same key.
+    The submissions may be from different epochs if the agent has the same key in both.
     """
     one, other = _opened(first, committees), _opened(second, committees)
     if one is None or other is None:
@@ -196,9 +201,9 @@ def verify_evidence(
     window: int,
     contradiction: Contradiction = no_contradiction,
 ) -> bool:
-    """Whether ``evidence`` proves what it says: anyone can ask this, with the genesis alone.
+    """Check whether ``evidence`` is valid, using public information only.
 
-    ``genesis`` is that of the epoch in which the messages were signed.
+    ``genesis`` is the configuration of the epoch in which the messages were signed.
     """
     return is_evidence(evidence, [Committee(genesis, verifier)], window, contradiction)
 
@@ -206,7 +211,7 @@ def verify_evidence(
 def is_evidence(
     evidence: Evidence, committees: Sequence[Committee], window: int, contradiction: Contradiction
 ) -> bool:
-    """As ``verify_evidence``, where the culprit has one key in the epochs of all ``committees``."""
+    """Check whether ``evidence`` is valid in ``committees``, in all of which the culprit has the same key."""
     first, second = evidence.first, evidence.second
     if evidence.kind == BAD_NEW_VIEW:
         found = [bad_new_view(first, it, window) for it in committees]

@@ -1,4 +1,4 @@
-"""What happens to committed batches: executed in sequence, acknowledged, checkpointed."""
+"""Execution of committed batches in sequence, with client replies and checkpoints."""
 
 from engine.consensus.clients import Key
 from engine.consensus.committee import Refused
@@ -11,15 +11,15 @@ from engine.vocabulary import Entry
 
 
 class Execution:
-    """Executes entries, whether this replica saw them committed or fetched them."""
+    """Executes entries that this replica committed or fetched."""
 
     def __init__(self, state: State, application: Application) -> None:
-        """Work on ``state``; each entry goes to ``application``, which says who is convicted."""
+        """Operate on ``state``. ``application`` receives each entry and returns the quarantined agents."""
         self._state = state
         self._application = application
 
     def execute_ready(self) -> None:
-        """Execute everything committed that is next in sequence."""
+        """Execute all committed entries that are next in sequence."""
         s = self._state
         while not s.quarantine.is_violated:
             slot = s.log.slots.get(s.executed + 1)
@@ -28,7 +28,7 @@ class Execution:
             self.execute(slot.entry)
 
     def execute(self, entry: Entry) -> None:
-        """Execute the next entry, whose certificate was checked."""
+        """Execute the next entry. Its certificate must already be verified."""
         s, number = self._state, entry.sequence_number
         assert number == s.executed + 1, "executed out of order"
         filled = s.log.last is not None
@@ -46,7 +46,8 @@ class Execution:
         for key in keys:
             s.pending.discard(key)
         for author in {author for author, _ in keys}:
-            # A faulty author can overtake his own submission by so many that it is forgotten.
+            # A faulty author can get so far ahead that its own pending submission falls below the
+            # floor.
             s.pending.discard_up_to(author, s.clients.floor(author))
         if keys:
             self.acknowledge(number, keys)
@@ -54,13 +55,13 @@ class Execution:
             self.checkpoint()
 
     def acknowledge(self, number: int, keys: tuple[Key, ...]) -> None:
-        """Tell authors where their submissions stand."""
+        """Reply to the clients that the submissions ``keys`` were ordered at ``number``."""
         s = self._state
         notice = Ordered(s.committee.cluster, s.committee.epoch, s.me, number, keys)
         s.out.append(Acknowledge(s.sign(notice)))
 
     def checkpoint(self) -> None:
-        """Sign the chain digest that this replica arrived at."""
+        """Sign and broadcast a CHECKPOINT for this replica's current chain digest."""
         s = self._state
         vote = Checkpoint(s.committee.cluster, s.committee.epoch, s.me, s.executed, s.chain)
         ballot = Ballot(s.chain, s.sign(vote))
@@ -72,10 +73,10 @@ class Execution:
         self.settle()
 
     def on_checkpoint(self, vote: Checkpoint, frame: bytes) -> None:
-        """Count a CHECKPOINT.
+        """Count a peer's CHECKPOINT vote.
 
         Raises:
-            Refused: it counts for nothing.
+            Refused: The vote is outside the window or its signature is invalid.
         """
         s = self._state
         number = vote.sequence_number
@@ -95,7 +96,7 @@ class Execution:
         self.settle()
 
     def settle(self) -> None:
-        """Move the low watermark to the newest stable checkpoint, if it moved."""
+        """If there is a new stable checkpoint, advance the low watermark and compact the vote log."""
         s = self._state
         if s.checkpoints.advance():
             s.log.collect(s.checkpoints.stable.sequence_number)

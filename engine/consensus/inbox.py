@@ -1,27 +1,26 @@
-"""What came in and was not looked at yet: one bounded queue a source, emptied fairly (pure)."""
+"""Incoming messages, in one bounded queue per source and dequeued fairly. No I/O."""
 
 from collections import deque
 from collections.abc import Hashable, Iterator
 from typing import Generic, TypeVar
 
 Source = TypeVar("Source", bound=Hashable)
-"""Whoever can send: a peer, an author."""
+"""The sender of a message: a peer or a client."""
 
 
 class Inbox(Generic[Source]):
-    """Bounded by source, in messages and bytes; the newest are dropped and counted."""
+    """Per-source queues, limited in messages and bytes. On overflow, new messages are dropped and counted."""
 
     def __init__(self, most_messages: int = 1024, most_bytes: int = 8 << 20) -> None:
-        """Start empty."""
         self._most_messages = most_messages
         self._most_bytes = most_bytes
         self._waiting: dict[Source, deque[tuple[bytes, int]]] = {}
-        """By source, of those alone that have something waiting."""
+        """The non-empty queues, by source."""
         self._bytes: dict[Source, int] = {}
         self.dropped = 0
 
     def put(self, source: Source, payload: bytes, received_ns: int) -> bool:
-        """Keep a message; False when its source has too many waiting."""
+        """Queue a message. Return False if its source's queue is full."""
         waiting = self._waiting.get(source) or deque()
         size = self._bytes.get(source, 0) + len(payload)
         if len(waiting) >= self._most_messages or size > self._most_bytes:
@@ -33,7 +32,7 @@ class Inbox(Generic[Source]):
         return True
 
     def take(self, each: int) -> Iterator[tuple[Source, bytes, int]]:
-        """Up to ``each`` messages of every source, oldest first."""
+        """Dequeue up to ``each`` messages from every source, oldest first."""
         for source in list(self._waiting):
             waiting = self._waiting[source]
             for _ in range(min(each, len(waiting))):

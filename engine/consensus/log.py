@@ -1,4 +1,4 @@
-"""The slots between the stable checkpoint and the high watermark, with what was seen of each."""
+"""The PBFT message log: one slot per sequence number between the stable checkpoint and high watermark."""
 
 from collections.abc import Callable, Iterator
 
@@ -9,52 +9,55 @@ from engine.consensus.messages import AnyMessage, Ballot, Batch, Prepared
 from engine.vocabulary import Entry
 
 IsSigned = Callable[[bytes, AnyMessage], bool]
-"""Whether the replica that a message names signed the frame from which it was read."""
+"""Function that checks whether a message's named sender signed the frame that it was decoded from."""
 
 MOST_ACCEPTED = 4
-"""Batches kept of one slot, of different views."""
+"""Maximum number of batches, from different views, that one slot keeps."""
 
 
 class Slot(msgspec.Struct, gc=False):
-    """One sequence number. Votes are those of the current view; proofs outlive it."""
+    """The consensus state of one sequence number. Votes are reset with each view, but proofs are kept."""
 
     number: int
     opened_ms: int
     header: Ballot | None = None
-    """The PRE-PREPARE taken in this view."""
+    """The PRE-PREPARE accepted in this view."""
     first_header: Ballot | None = None
-    """The first one signed by this view's primary, taken or not: a second one is evidence."""
+    """The first PRE-PREPARE that this view's primary signed, accepted or not. A second one is evidence."""
     prepares: dict[int, Ballot] = {}
     commits: dict[int, Ballot] = {}
     own: dict[str, Ballot] = {}
-    """What this replica itself signed in this view, by kind: it never signs a second one."""
+    """This replica's own votes in this view, by kind. It never signs a second vote of the same kind."""
     accepted: dict[bytes, bytes] = {}
-    """Digest and header of the newest batches taken in any view. Their batches are kept, because a
-    later view may have to begin with one, and who proved it may be gone or unwilling."""
+    """The PRE-PREPAREs most recently accepted in any view, by batch digest.
+
+    Their batches are kept because a later view may have to propose one again, and the replica that
+    proved it may be down or faulty.
+    """
     proof: Prepared | None = None
     proof_view: int = -1
     proof_digest: bytes = b""
     """The prepared certificate of the highest view."""
     entry: Entry | None = None
-    """Set once committed."""
+    """The resulting entry, once the slot is committed."""
     keys: tuple[Key, ...] = ()
-    """Submissions in the batch of this view."""
+    """The keys of the submissions in this view's batch."""
     shown_to: frozenset[int] = frozenset()
-    """Peers that were sent the header because they voted for another."""
+    """The peers that were sent our PRE-PREPARE because they voted for a different batch."""
     told_on: frozenset[tuple[str, int]] = frozenset()
-    """Votes for another batch, by kind and replica, that everyone was shown."""
+    """The votes for a different batch, as (kind, replica), that were forwarded to all peers."""
     resend_at_ms: int = 0
     resend_pause_ms: int = 0
 
     def accept(self, digest: bytes, frame: bytes) -> None:
-        """Keep the batch of ``digest``, and of the few that were taken before it."""
+        """Record an accepted PRE-PREPARE, evicting the oldest if there are too many."""
         self.accepted.pop(digest, None)
         self.accepted[digest] = frame
         if len(self.accepted) > MOST_ACCEPTED:
             del self.accepted[next(iter(self.accepted))]
 
     def enter_view(self, now_ms: int) -> None:
-        """Forget the votes of the view that ended."""
+        """Discard the votes of the previous view."""
         self.opened_ms = now_ms
         self.header = self.first_header = None
         self.prepares.clear()
@@ -66,7 +69,7 @@ class Slot(msgspec.Struct, gc=False):
         self.resend_at_ms = self.resend_pause_ms = 0
 
     def digests(self) -> Iterator[bytes]:
-        """Digests whose batches this slot may still need."""
+        """Yield the digests of the batches that this slot may still need."""
         for ballot in (self.header, self.first_header):
             if ballot is not None:
                 yield ballot.digest
@@ -78,9 +81,9 @@ class Slot(msgspec.Struct, gc=False):
 def certificate_of(
     votes: dict[int, Ballot], digest: bytes, wanted: int, is_signed: IsSigned
 ) -> tuple[bytes, ...]:
-    """The frames of ``wanted`` replicas that signed a vote for ``digest``; none if too few did.
+    """Return ``wanted`` validly signed votes for ``digest``, or an empty tuple if there are too few.
 
-    Votes whose signatures were not checked when they came are asked for them, as many as it takes.
+    Signatures that were not verified on arrival are verified here, only as many as needed.
     """
     found: list[bytes] = []
     for ballot in votes.values():
@@ -97,21 +100,21 @@ class Log:
     """The window of slots above the stable checkpoint, and the batches they need."""
 
     def __init__(self, window: int, null_digest: bytes, low: int = 0) -> None:
-        """Start empty above ``low``; the null batch is always known."""
+        """Start with no slots above ``low``. The null batch is always known."""
         self._window = window
         self._null_digest = null_digest
         self.low = low
         self.high = low + window
         """The highest sequence number that may be used now."""
         self.last: int | None = None
-        """The last number of this epoch: nothing above it is voted on. None while unknown."""
+        """The last sequence number of this epoch, or None while unknown. Nothing above it is voted on."""
         self.slots: dict[int, Slot] = {}
         self._top = low
-        """No slot is above this number."""
+        """Upper bound on the numbers of the existing slots."""
         self.batches: dict[bytes, Batch] = {null_digest: ()}
 
     def end_at(self, last: int | None) -> None:
-        """Note the last number of this epoch, as far as it is known."""
+        """Set the last sequence number of this epoch, or None if it is unknown."""
         self.last = last
         self._bound()
 
@@ -120,7 +123,7 @@ class Log:
         self.high = high if self.last is None else min(high, self.last)
 
     def slot(self, number: int, now_ms: int) -> Slot | None:
-        """The slot of ``number``, made if it is new; None outside the watermarks."""
+        """Return the slot for ``number``, creating it if needed. Return None outside the watermarks."""
         if not self.low < number <= self.high:
             return None
         found = self.slots.get(number)
@@ -130,26 +133,26 @@ class Log:
         return found
 
     def undecided(self, executed: int) -> Iterator[Slot]:
-        """Slots with a header above ``executed`` that are not committed, in order."""
+        """Yield the pre-prepared but uncommitted slots above ``executed``, in order."""
         for number in range(max(executed, self.low) + 1, self._top + 1):
             slot = self.slots.get(number)
             if slot is not None and slot.entry is None and slot.header is not None:
                 yield slot
 
     def keys_in_flight(self, executed: int, but: int) -> set[Key]:
-        """Submissions in batches of this view above ``executed``, other than slot ``but``."""
+        """Return the keys of the submissions in this view's batches above ``executed``, except in slot ``but``."""
         above = range(max(executed, self.low) + 1, self._top + 1)
         slots = (self.slots.get(number) for number in above if number != but)
         return {key for slot in slots if slot is not None for key in slot.keys}
 
     def enter_view(self, now_ms: int) -> None:
-        """Forget the votes of the view that ended; proofs and their batches stay."""
+        """Discard the votes of the previous view. Keep the proofs and their batches."""
         for slot in self.slots.values():
             slot.enter_view(now_ms)
         self._drop_batches()
 
     def collect(self, stable: int) -> None:
-        """Forget everything up to the stable checkpoint."""
+        """Discard all slots and batches up to the stable checkpoint."""
         self.low = max(self.low, stable)
         self._bound()
         for number in [number for number in self.slots if number <= self.low]:

@@ -1,8 +1,9 @@
-"""What replicas say to each other: signed messages, and the packets that carry them.
+"""The PBFT wire protocol: signed messages, and the packets that carry them.
 
-A message is signed over its canonical encoding in the domain of consensus, and names cluster and
-epoch, so that no signature means anything elsewhere. ``replica`` is the signer's place in
-``Genesis.agents``. Packets are not signed: whatever matters in them proves itself.
+A message is signed over its canonical encoding in the consensus signature domain. It includes the
+cluster and epoch, so its signature is valid nowhere else. ``replica`` is the signer's index in
+``Genesis.agents``. Packets are unsigned, because everything that matters in them carries its own
+proof.
 """
 
 from typing import Annotated, ClassVar, cast, final, get_args
@@ -13,28 +14,28 @@ from engine.codec import encode, opener_of, reader_of
 from engine.vocabulary import AuthorId, Entry
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
-"""A view, a sequence number, a replica number."""
+"""A view, sequence number or replica number."""
 Hash = Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
 Batch = tuple[bytes, ...]
-"""Encoded ``Signed`` submissions in order; empty for a null batch."""
+"""Encoded ``Signed`` submissions in order. A null batch is empty."""
 
 
 Place = tuple[int, int, bytes]
-"""View, sequence number and digest, for screens; 0 or empty where a message names none."""
+"""A message's view, sequence number and digest, for display. Absent values are 0 or empty."""
 
 
 class Message(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
-    """What every signed message begins with."""
+    """Base class of all signed consensus messages."""
 
     kind: ClassVar[str]
-    """The word that stands for the type on the wire and on screens."""
+    """The type's name on the wire and in the UI."""
     cluster: Hash
     epoch: Count
     replica: Count
 
 
 class OnSlot(Message, frozen=True):
-    """What a vote on one sequence number names."""
+    """Base class of the votes on one sequence number."""
 
     view: Count
     sequence_number: Count
@@ -42,33 +43,33 @@ class OnSlot(Message, frozen=True):
 
     @property
     def place(self) -> Place:
-        """Where it belongs, for screens."""
+        """The view, sequence number and digest, for display."""
         return self.view, self.sequence_number, self.digest
 
 
 class PrePrepare(OnSlot, frozen=True, tag="pre-prepare"):
-    """The primary puts a batch at a sequence number; counts as its vote to prepare."""
+    """The primary's assignment of a batch to a sequence number. It also counts as the primary's PREPARE."""
 
 
 @final
 class Prepare(OnSlot, frozen=True, tag="prepare"):
-    """A backup took exactly this batch for this place."""
+    """A backup's vote that it accepted this batch for this view and sequence number."""
 
 
 @final
 class Commit(OnSlot, frozen=True, tag="commit"):
-    """A quorum prepared this batch; a quorum of these is the ledger's proof."""
+    """A replica's vote that a quorum prepared this batch. A quorum of these is the commit certificate."""
 
 
 class Checkpoint(Message, frozen=True, tag="checkpoint"):
-    """Everything up to this sequence number is executed, with this chain digest."""
+    """A replica's vote that it executed up to this sequence number and reached this chain digest."""
 
     sequence_number: Count
     chain: Hash
 
     @property
     def place(self) -> Place:
-        """Where it belongs, for screens."""
+        """The sequence number and chain digest, for display. The view is 0."""
         return 0, self.sequence_number, self.chain
 
 
@@ -82,7 +83,7 @@ class Prepared(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_un
 class StableCheckpoint(
     msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
 ):
-    """A quorum of CHECKPOINTs; the one at 0 needs no proof."""
+    """A checkpoint with a quorum of CHECKPOINT votes as proof. The checkpoint at 0 needs no proof."""
 
     sequence_number: Count
     chain: Hash
@@ -90,21 +91,21 @@ class StableCheckpoint(
 
 
 class ViewChange(Message, frozen=True, tag="view-change"):
-    """The sender has left all views below ``view`` and shows what it prepared in them."""
+    """The sender has left all views below ``view``, and lists the batches that it prepared in them."""
 
     view: Count
     stable: StableCheckpoint
     prepared: tuple[Prepared, ...]
-    """For each sequence number above the stable checkpoint, the proof of the highest view."""
+    """For each sequence number above the stable checkpoint, the prepared certificate of the highest view."""
 
     @property
     def place(self) -> Place:
-        """Where it belongs, for screens."""
+        """The view, for display. The sequence number is 0 and the digest is empty."""
         return self.view, 0, b""
 
 
 class NewView(Message, frozen=True, tag="new-view"):
-    """The next primary's proof that the view begins, and with which batches."""
+    """The new primary's proof that a view begins, with the batches that it must propose again."""
 
     view: Count
     view_changes: tuple[bytes, ...]
@@ -112,35 +113,35 @@ class NewView(Message, frozen=True, tag="new-view"):
 
     @property
     def place(self) -> Place:
-        """Where it belongs, for screens."""
+        """The view, for display. The sequence number is 0 and the digest is empty."""
         return self.view, 0, b""
 
 
 class Status(Message, frozen=True, tag="status"):
-    """Where a replica is; a quorum of these at one head seals a ledger."""
+    """A replica's report of its progress. A quorum of these for the same head seals a ledger."""
 
     view: Count
     entered: bool
-    """False while the view change to ``view`` is under way."""
+    """False while the view change to ``view`` is in progress."""
     executed: Count
     chain: Hash
     stable: Count
 
     @property
     def place(self) -> Place:
-        """Where it belongs, for screens."""
+        """The view, last executed sequence number and chain digest, for display."""
         return self.view, self.executed, self.chain
 
 
 class Ordered(Message, frozen=True, tag="ordered"):
-    """Tells authors that their submissions (author, counter) stand at a sequence number."""
+    """A reply to clients that their submissions (author, counter) were ordered at a sequence number."""
 
     sequence_number: Count
     submissions: tuple[tuple[AuthorId, Count], ...]
 
     @property
     def place(self) -> Place:
-        """Where it belongs, for screens."""
+        """The sequence number, for display. The view is 0 and the digest is empty."""
         return 0, self.sequence_number, b""
 
 
@@ -149,33 +150,33 @@ AnyMessage = PrePrepare | Prepare | Commit | Checkpoint | ViewChange | NewView |
 
 
 class Parcel(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
-    """What every packet is."""
+    """Base class of all packets."""
 
     kind: ClassVar[str]
-    """The word that stands for the type on the wire and on screens."""
+    """The type's name on the wire and in the UI."""
 
 
 class Vote(Parcel, frozen=True, tag="vote"):
-    """One encoded ``Signed`` message, which on the wire stands for itself."""
+    """One encoded ``Signed`` message. It is sent as is, without a packet envelope."""
 
     frame: bytes
 
 
 class Proposal(Parcel, frozen=True, tag="proposal"):
-    """A signed PRE-PREPARE with the batch whose digest it names."""
+    """A signed PRE-PREPARE together with its batch."""
 
     frame: bytes
     batch: Batch
 
 
 class Relay(Parcel, frozen=True, tag="relay"):
-    """Submissions that the sender has waited for too long."""
+    """Submissions that the sender forwards because they have been pending too long."""
 
     submissions: Batch
 
 
 class Fetch(Parcel, frozen=True, tag="fetch"):
-    """Asks for up to ``limit`` ordered entries from ``first`` on."""
+    """A request for up to ``limit`` entries, starting at ``first``."""
 
     first: Count
     limit: Count
@@ -188,13 +189,13 @@ class Entries(Parcel, frozen=True, tag="entries"):
 
 
 class FetchBatches(Parcel, frozen=True, tag="fetch-batches"):
-    """Asks for batches by digest."""
+    """A request for batches by digest."""
 
     digests: tuple[Hash, ...]
 
 
 class Batches(Parcel, frozen=True, tag="batches"):
-    """Batches that were asked for; the digest tells which is which."""
+    """The response to ``FetchBatches``. The receiver identifies each batch by its digest."""
 
     batches: tuple[Batch, ...]
 
@@ -206,39 +207,40 @@ class Stable(Parcel, frozen=True, tag="stable"):
 
 
 Request = Relay | Fetch | Entries | FetchBatches | Batches | Stable
-"""What is no signed message: a question, or an answer that proves itself."""
+"""An unsigned packet: a request, or a response that carries its own proof."""
 Packet = Vote | Proposal | Request
 
 
 class Ballot(msgspec.Struct, frozen=True, gc=False):
-    """A vote as it is kept: what it is for, and the signed frame."""
+    """A stored vote: the digest that was voted for, and the signed frame."""
 
     digest: bytes
     frame: bytes
     vote: Prepare | Commit | None = None
-    """The vote itself where its signature was not checked when it came: that is done once it may
-    prove something."""
+    """The decoded vote if its signature is not verified yet. That is deferred until a certificate needs it."""
 
 
 for _type in (*get_args(AnyMessage), *get_args(Packet)):
     _type.kind = str(_type.__struct_config__.tag)
 open_message = opener_of(cast("type[AnyMessage]", AnyMessage))
-"""The message inside a frame, its signature not checked; raises ``Malformed`` when there is none."""
+"""Decode the message in a frame without verifying its signature. Raises ``Malformed`` if invalid."""
 SIGNED = (b"\xc4", b"\xc5", b"\xc6")
-"""The second byte of a ``Signed``: it begins with bytes (MessagePack's bin 8, 16 and 32), and every other
-packet with its kind."""
+"""The possible second bytes of an encoded ``Signed``: MessagePack's bin 8, 16 and 32.
+
+Every other packet starts with its tag instead.
+"""
 _read_packet = reader_of(cast("type[Proposal | Request]", Proposal | Request))
 
 
 def encode_packet(packet: Packet) -> bytes:
-    """The canonical bytes of ``packet``."""
+    """Return the canonical encoding of ``packet``."""
     return packet.frame if isinstance(packet, Vote) else encode(packet)
 
 
 def decode_packet(frame: bytes) -> Packet:
-    """The packet whose canonical encoding is ``frame``; what a ``Vote`` holds is not read yet.
+    """Decode a packet. The message inside a ``Vote`` is left undecoded.
 
     Raises:
-        engine.codec.Malformed: it is none.
+        engine.codec.Malformed: The frame is not a canonically encoded packet.
     """
     return Vote(frame) if frame[1:2] in SIGNED else _read_packet(frame)

@@ -1,4 +1,4 @@
-"""The normal case: pre-prepare, prepare, commit, execute (Castro and Liskov 1999, section 4.2)."""
+"""PBFT normal-case operation: pre-prepare, prepare, commit (Castro and Liskov 1999, section 4.2)."""
 
 from itertools import islice
 
@@ -23,15 +23,14 @@ from engine.consensus.state import State
 from engine.vocabulary import Entry
 
 MOST_RESENT = 12
-"""Batches, or submissions, that are sent again at a time, the oldest first; 12 of the longest
-submissions still fit a frame."""
+"""Maximum number of batches or submissions that are resent at a time, oldest first."""
 
 
 class Ordering:
-    """Takes submissions in and brings batches through the three phases."""
+    """Accepts submissions and drives batches through the three PBFT phases."""
 
     def __init__(self, state: State, execution: Execution) -> None:
-        """Work on ``state``; committed batches go to ``execution``."""
+        """Operate on ``state``, and pass committed batches to ``execution``."""
         self._state = state
         self._execution = execution
         self._fetch_batches_ms = 0
@@ -39,10 +38,10 @@ class Ordering:
     # --- submissions -------------------------------------------------------------------------
 
     def submit(self, frame: bytes) -> None:
-        """Have a submission ordered.
+        """Queue a submission for ordering, or repeat the reply if it is already ordered.
 
         Raises:
-            Refused: it is malformed, not signed by its author, or there is no room.
+            Refused: The submission is malformed or wrongly signed, or the queue is full.
         """
         s = self._state
         if len(frame) > s.settings.submission_bytes:
@@ -59,7 +58,7 @@ class Ordering:
             raise Refused("too many submissions wait")
 
     def relay(self) -> None:
-        """Hand on what has waited too long: to the primary first, then to everyone."""
+        """Forward submissions that have waited too long: first to the primary, then to all replicas."""
         s = self._state
         first: list[bytes] = []
         again: list[bytes] = []
@@ -69,7 +68,7 @@ class Ordering:
             if s.now_ms - max(item.since_ms, item.relayed_ms) >= pause:
                 room -= len(item.frame)
                 if room < 0:
-                    break  # It is the first of the next tick: both packets stay within a frame.
+                    break  # Leave the rest for the next tick, so that each packet fits in a frame.
                 (again if item.relay_pause_ms else first).append(item.frame)
                 item.relayed_ms = s.now_ms
                 item.relay_pause_ms = min(2 * pause, s.settings.resend_most_ms)
@@ -81,18 +80,19 @@ class Ordering:
     # --- pre-prepare -------------------------------------------------------------------------
 
     def propose(self) -> None:
-        """As primary: put what waits into batches, as far as the window allows."""
+        """If this replica is the primary, propose batches of pending submissions while the window has room."""
         s = self._state
         if not (s.entered and s.is_primary) or s.executed < s.plan_stable:
             return
         s.next_number = max(s.next_number, s.executed + 1, s.log.low + 1)
         while s.next_number <= min(s.log.high, s.executed + s.settings.in_flight):
             keys, batch = s.pending.cut(s.settings.batch_submissions, s.settings.batch_bytes)
-            # Null batches fill an epoch up to its end. A re-proposed batch that is still being
-            # fetched may hold the same submissions.
+            # Null batches are proposed only to fill an ending epoch. Also wait while a re-proposed
+            # batch is being fetched, since it may contain the same submissions.
             if (not batch and s.log.last is None) or self._missing():
                 return
-            # Made only now: its age says how long the primary has had this work.
+            # Create the slot only now, because its age measures how long the primary has had this
+            # work.
             slot = s.slot(s.next_number)
             assert slot is not None, "the next number lies between the watermarks"
             s.next_number += 1
@@ -103,10 +103,10 @@ class Ordering:
             self._vote_to_prepare(slot, slot.header, announce=True)
 
     def on_proposal(self, proposal: Proposal, header: PrePrepare) -> None:
-        """As backup: take the primary's batch for its place, if there is nothing against it.
+        """As a backup, validate the primary's proposal and accept it.
 
         Raises:
-            Refused: there is.
+            Refused: The proposal is invalid or outside the window.
         """
         s = self._state
         slot = s.slot(header.sequence_number)
@@ -123,15 +123,16 @@ class Ordering:
             raise Refused("batch does not fit its digest")
         self._check_batch(header.sequence_number, proposal.batch)
         s.log.batches[header.digest] = proposal.batch
-        # The first one, whose signature was checked: this frame's may be another, and wrong.
+        # Use the first frame, which was verified. This frame may carry a different, invalid
+        # signature.
         assert slot.first_header is not None, "set by the check above"
         self.take_header(slot, slot.first_header)
 
     def on_header(self, header: PrePrepare, frame: bytes) -> None:
-        """Compare a header that a peer shows with the one that the primary sent here.
+        """Compare a PRE-PREPARE that a peer forwarded with the one received from the primary.
 
         Raises:
-            Refused: it is not the primary's.
+            Refused: The primary did not sign it.
         """
         slot = self._state.slot(header.sequence_number)
         if slot is not None and slot.first_header is not None:
@@ -170,7 +171,7 @@ class Ordering:
     # --- prepare and commit ------------------------------------------------------------------
 
     def take_header(self, slot: Slot, header: Ballot) -> None:
-        """Accept what the primary, or the beginning of the view, puts at a place."""
+        """Accept a PRE-PREPARE from the primary or a NEW-VIEW, and vote for it if its batch is known."""
         s = self._state
         slot.header = header
         if slot.first_header is None:
@@ -201,9 +202,9 @@ class Ordering:
         self._commit(slot, header.digest)
 
     def vote_again(self) -> None:
-        """After a restart: give the votes that a crash came before, on what this replica had taken.
+        """After a restart, cast the votes that a crash prevented for batches that were already accepted.
 
-        A batch is on disk before the PREPARE for it, and its proof before the COMMIT.
+        A batch is written to disk before its PREPARE, and a prepared certificate before its COMMIT.
         """
         s = self._state
         if not s.entered or s.quarantine.is_violated:
@@ -220,10 +221,10 @@ class Ordering:
                 s.cast(Commit, slot, header.digest)
 
     def on_vote(self, vote: Prepare | Commit, frame: bytes) -> bool:
-        """Count a PREPARE or COMMIT of this view; False when nothing else comes of it yet.
+        """Count a PREPARE or COMMIT of this view. Return False if no follow-up work is needed.
 
         Raises:
-            Refused: it counts for nothing.
+            Refused: The vote is invalid or outside the window.
         """
         s = self._state
         slot = s.log.slots.get(vote.sequence_number) or s.slot(vote.sequence_number)
@@ -243,16 +244,17 @@ class Ordering:
         return self._prepare(slot) if is_prepare else self._commit(slot, digest)
 
     def _counts(self, votes: dict[int, Ballot], vote: Prepare | Commit, frame: bytes) -> bool:
-        """Check a vote for something else than was proposed, or the second one of a replica.
+        """Verify a vote that does not match the proposal, or that is a replica's second vote.
 
-        True when it counts as that replica's vote from now on: the first that it signed.
+        Return True if it is stored as that replica's vote, which is always its first validly signed one.
 
         Raises:
-            Refused: its signature is wrong.
+            Refused: The signature is invalid.
         """
         s = self._state
         signed, kept = s.committee.signed, votes.get(vote.replica)
-        # Nobody signs one vote in two ways: of two frames that say the same one may be spoiled.
+        # Signatures are deterministic, so if two different frames hold the same vote, one may be
+        # corrupt.
         if kept is not None and (
             kept.frame == frame or (kept.vote is None and kept.digest == vote.digest)
         ):
@@ -266,23 +268,25 @@ class Ordering:
         return True
 
     def _show_header(self, slot: Slot, first: Ballot, vote: Prepare | Commit, frame: bytes) -> None:
-        # Whoever votes for another batch has another header: two of them prove who lied.
+        # A vote for another batch implies another PRE-PREPARE. Two of them prove that the primary
+        # equivocated.
         if vote.replica not in slot.shown_to:
             slot.shown_to |= {vote.replica}
             self._state.send(vote.replica, Vote(first.frame))
         self._tell_on(slot, vote.kind, vote.replica, frame)
 
     def _tell_on(self, slot: Slot, word: str, replica: int, frame: bytes) -> None:
-        # Others may hold another vote of that replica: the two prove that it lied.
+        # Peers may hold a different vote from that replica. The two would prove that it
+        # equivocated.
         if (word, replica) not in slot.told_on:
             slot.told_on |= {(word, replica)}
             self._state.broadcast(Vote(frame))
 
     def on_shown_vote(self, vote: Prepare | Commit, frame: bytes) -> None:
-        """Compare a vote that a peer shows with the one that its signer sent here; count nothing.
+        """Compare a forwarded vote with the one received from its signer. Forwarded votes are not counted.
 
         Raises:
-            Refused: it is outside the window.
+            Refused: The vote is outside the window.
         """
         slot = self._state.slot(vote.sequence_number)
         if slot is None:
@@ -293,9 +297,9 @@ class Ordering:
             self._state.accuse(kept.frame, frame)
 
     def _prepare(self, slot: Slot) -> bool:
-        """Once a quorum took the batch: keep the proof, and vote to commit."""
+        """If a quorum accepted the batch, persist the prepared certificate, send COMMIT and return True."""
         s = self._state
-        wanted = s.committee.quorum - 1  # The header is the primary's own vote.
+        wanted = s.committee.quorum - 1  # The PRE-PREPARE counts as the primary's vote.
         if len(slot.prepares) < wanted or "commit" in slot.own:
             return False
         header = slot.header
@@ -311,7 +315,7 @@ class Ordering:
         return bool(prepares)
 
     def _commit(self, slot: Slot, digest: bytes) -> bool:
-        """Once a quorum committed to a batch: it is decided."""
+        """If a quorum sent COMMIT for ``digest``, commit the slot, execute what is ready and return True."""
         s = self._state
         quorum = s.committee.quorum
         if len(slot.commits) < quorum or slot.entry is not None or digest not in s.log.batches:
@@ -322,7 +326,7 @@ class Ordering:
             self._execution.execute_ready()
         return bool(commits)
 
-    # --- repair ------------------------------------------------------------------------------
+    # --- retransmission ---------------------------------------------------------------------------
 
     def _missing(self) -> list[bytes]:
         s = self._state
@@ -333,7 +337,7 @@ class Ordering:
         ]
 
     def resend(self) -> None:
-        """Say again what should have led to a decision by now; ask for batches not known."""
+        """Resend this replica's messages for overdue slots, and request missing batches."""
         s = self._state
         if not s.entered:
             return
@@ -359,7 +363,7 @@ class Ordering:
                 s.broadcast(Vote(slot.own[word].frame))
 
     def on_batches(self, packet: Batches) -> None:
-        """Take batches that the beginning of the view named and this replica lacked."""
+        """Accept batches that the NEW-VIEW referred to and this replica was missing."""
         s = self._state
         wanted = set(self._missing())
         for batch in packet.batches[:MOST_RESENT]:

@@ -1,20 +1,20 @@
-"""How fast a primary must be while work waits: a floor that a slow one cannot stay below (pure).
+"""Minimum throughput that the primary must sustain while work is pending. No I/O.
 
-A primary that lets each batch take just less than the timeout is never silent, and slows everyone
-down for ever (Clement and others, "Making Byzantine Fault Tolerant Systems Tolerate Byzantine
-Faults", 2009, section 4.1). So each view must execute ``pace_batches`` in at most ``pace_ms`` of
-time in which work waited. Where the machine itself is slower, all views miss that, and each one
-given up for it doubles the allowance; each stretch that keeps the pace halves it again.
+A primary that takes just under the timeout for each batch is never replaced, and slows the cluster
+down forever (Clement and others, "Making Byzantine Fault Tolerant Systems Tolerate Byzantine
+Faults", 2009, section 4.1). Each view must therefore execute ``pace_batches`` batches within
+``pace_ms`` of waiting time. On a slow machine every view would fail, so each view that is abandoned
+as too slow doubles the allowance, and each interval that meets it halves it again.
 """
 
 from engine.consensus.settings import Settings
 
 
 class Pace:
-    """Account of one replica, about the primary of the view that it is in."""
+    """One replica's measurement of the current primary's throughput."""
 
     def __init__(self, settings: Settings) -> None:
-        """Begin with the settings' allowance."""
+        """Start with the allowance from ``settings``."""
         self._settings = settings
         self._batches = 0
         self._waited_ms = 0
@@ -22,30 +22,30 @@ class Pace:
 
     @property
     def allowed_ms(self) -> int:
-        """How long work may wait, in sum, until ``pace_batches`` are executed."""
+        """The total time that work may wait until ``pace_batches`` batches are executed."""
         return self._settings.pace_ms << self._relaxed
 
     @property
     def is_missed(self) -> bool:
-        """Whether the view has used its allowance up."""
+        """Whether the view has used up its allowance."""
         return self._waited_ms >= self.allowed_ms
 
     def waited(self, ms: int) -> None:
-        """Note that work has waited for ``ms`` more."""
+        """Add ``ms`` to the time that work has waited."""
         self._waited_ms += ms
 
     def executed(self) -> None:
-        """Note a batch of this view; enough of them begin a new stretch."""
+        """Count an executed batch. After ``pace_batches`` of them, start a new interval."""
         self._batches += 1
         if self._batches >= self._settings.pace_batches:
             self._relaxed = max(0, self._relaxed - 1)
             self.begin()
 
     def begin(self) -> None:
-        """Begin a new stretch, as a new view does."""
+        """Start a new measurement interval, as at the start of a view."""
         self._batches = self._waited_ms = 0
 
     def give_up(self) -> None:
-        """Note that the view is given up for its pace: the next ones may take twice as long."""
+        """Record that the view was abandoned as too slow, and double the allowance."""
         self._relaxed = min(self._relaxed + 1, self._settings.backoff_doublings)
         self.begin()

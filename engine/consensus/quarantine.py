@@ -1,10 +1,10 @@
-"""Who is not counted any more, and when there are more liars than consensus was built for (pure).
+"""Quarantine of Byzantine replicas, and detection of more than f of them. No I/O.
 
-A conviction is ordered like everything else, so all replicas learn of it at one sequence number.
-It changes neither n nor f, neither the quorum nor whose turn it is to lead: replicas that each
-dropped another one and shrank their quorum could decide two things (``docs/adr/0003``). Later votes
-of a convicted replica are not counted and its turn to lead is passed over; certificates that hold
-an earlier vote of it stay valid, because they are sound with up to f liars in them.
+A quarantine is ordered through the log, so all replicas apply it at the same sequence number. It
+does not change n, f, the quorum or the primary rotation, because replicas that each excluded a
+different peer and shrank their quorum could commit conflicting batches (``docs/adr/0003``). A
+quarantined replica's later votes are ignored, and its turn as primary is skipped. Certificates with
+its earlier votes stay valid, since they tolerate up to f Byzantine signers.
 """
 
 from collections.abc import Callable, Collection
@@ -14,38 +14,40 @@ from engine.consensus.evidence import Evidence
 from engine.vocabulary import AgentId, Entry
 
 Application = Callable[[Entry], Collection[AgentId]]
-"""Takes the next entry; answers with everyone whom the log up to it convicts. Must depend on the
-log alone."""
+"""Callback that applies the next entry and returns all agents that the log has quarantined so far.
+
+The result must depend only on the log.
+"""
 
 
 def no_application(_entry: Entry) -> Collection[AgentId]:
-    """An application that convicts nobody."""
+    """Ignore the entry and quarantine no agent. This is the default application."""
     return ()
 
 
 class Quarantine:
-    """The convicted, and those against whom this replica itself holds proof."""
+    """The agents that the log has quarantined, and those against which this replica holds evidence."""
 
     def __init__(self, committee: Committee, me: int) -> None:
-        """Begin with nobody in it, as replica ``me`` of ``committee``."""
+        """Start with an empty quarantine, as replica ``me`` of ``committee``."""
         self._committee = committee
         self._peers = {it: place for place, it in enumerate(committee.ids) if place != me}
         self._convicted: frozenset[AgentId] = frozenset()
         self._accused: set[tuple[AgentId, str]] = set()
         self.is_violated = False
-        """Whether more than f replicas are proven to lie: no quorum means anything then."""
+        """Whether more than f replicas are proven Byzantine, in which case no quorum can be trusted."""
         self.places: frozenset[int] = frozenset()
-        """The replica numbers that are not counted."""
+        """The numbers of the quarantined replicas."""
         self.heard = self._peers
-        """All others that are, with their numbers; nobody once this is violated."""
+        """The peers whose votes count, with their replica numbers. Empty once ``is_violated`` is set."""
 
     @property
     def proven(self) -> frozenset[AgentId]:
-        """Everyone against whom there is proof, ordered yet or not."""
+        """All agents against which there is evidence, whether or not it is in the log yet."""
         return self._convicted | {culprit for culprit, _ in self._accused}
 
     def convict(self, agents: Collection[AgentId]) -> None:
-        """Note whom the log convicts; those who are no members are nobody's business here."""
+        """Set the agents that the log has quarantined. Non-members are ignored."""
         if not agents and not self._convicted:
             return
         places = {agent: self._committee.place_of(agent) for agent in agents}
@@ -57,7 +59,7 @@ class Quarantine:
         self._count()
 
     def accuse(self, evidence: Evidence) -> bool:
-        """Note proof that was found here; False when it says nothing new."""
+        """Record evidence that this replica found. Return False if its culprit and kind are already known."""
         key = (evidence.culprit, evidence.kind)
         if key in self._accused:
             return False
@@ -66,7 +68,7 @@ class Quarantine:
         return True
 
     def hear_nobody(self) -> None:
-        """Count nobody's word ever again."""
+        """Permanently stop counting the votes of all peers."""
         self._peers = self.heard = {}
 
     def _count(self) -> None:

@@ -1,42 +1,40 @@
-"""What was read once and found good, by the bytes it was read from: nobody reads or checks it twice.
+"""Cache of verified frames, so that no frame is decoded or verified twice. No I/O.
 
-A VIEW-CHANGE repeats votes already seen, a batch submissions that came on their own. Bounded in
-memory; what is forgotten is read again (pure).
+A VIEW-CHANGE repeats votes that were already seen, and a batch repeats submissions that arrived
+separately. The cache is bounded in memory, and an evicted frame is verified again.
 """
 
 from itertools import islice
 from typing import Generic, TypeVar
 
 Meaning = TypeVar("Meaning")
-"""What was read: a message, a submission."""
+"""The decoded value of a frame, such as a message or a submission key."""
 
 MOST_BYTES = 8 << 20
-"""Memory for frames and what they mean: all votes of two windows of seven replicas, several times
-over."""
+"""Memory limit of the cache: several times all the votes of two windows with seven replicas."""
 MEANING_BYTES = 300
-"""What the meaning of a frame takes, and its place here: of votes, which are most of them, 271."""
+"""Estimated memory for a decoded value and its cache slot. A vote, the usual case, takes 271 bytes."""
 
 
 class Readings(Generic[Meaning]):
-    """Frames and what they mean; the older half is forgotten when they take too much."""
+    """Maps verified frames to their decoded values. When it is full, the older half is evicted."""
 
     def __init__(self, most_bytes: int = MOST_BYTES) -> None:
-        """Start with nothing read."""
         self._known: dict[bytes, Meaning] = {}
         self._room = most_bytes
         self.get = self._known.get
-        """What a frame means; None when it is not known to be good."""
+        """Return the decoded value of a frame, or None if the frame is not cached."""
 
     def __len__(self) -> int:
-        """How many frames are kept."""
+        """Return the number of cached frames."""
         return len(self._known)
 
     def keep(self, frame: bytes, meaning: Meaning) -> None:
-        """Note that ``frame``, which was not known, is good and what it means."""
+        """Add a verified ``frame``, which must not be cached yet, with its decoded value."""
         self._known[frame] = meaning
         self._room -= len(frame) + MEANING_BYTES
         while self._room < 0:
-            # Not one at a time: a dictionary looks for its first key among all that were deleted.
+            # Evict in bulk, because finding a dict's first key scans past all deleted entries.
             for oldest in tuple(islice(self._known, len(self._known) // 2 or 1)):
                 del self._known[oldest]
                 self._room += len(oldest) + MEANING_BYTES

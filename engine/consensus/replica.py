@@ -1,7 +1,7 @@
-"""One replica: events in, effects out. No clock, no randomness, no network, no disk.
+"""The PBFT replica: events in, effects out. It uses no clock, randomness, network or disk.
 
-The caller carries effects out strictly in order, so that a vote is on disk before it is sent. The
-same events in the same order give the same effects.
+The caller performs the effects strictly in order, so that a vote is on disk before it is sent. The
+same events in the same order always produce the same effects.
 """
 
 from collections import deque
@@ -59,7 +59,7 @@ from engine.signing import Signer
 from engine.vocabulary import AgentId, Entry
 
 Rarer = PrePrepare | Checkpoint | ViewChange | NewView | Status | Ordered
-"""What a peer says less often than it votes."""
+"""The messages other than PREPARE and COMMIT, which are handled outside the hot path."""
 
 
 class Replica:
@@ -74,12 +74,12 @@ class Replica:
         resume: Resume,
         application: Application = no_application,
     ) -> None:
-        """Start as ``agent``, one of the founding committee, from what ``resume`` holds.
+        """Start as ``agent``, a member of the genesis committee, from the saved state ``resume``.
 
-        ``application`` has taken every entry up to the head that ``resume`` names.
+        ``application`` must already have applied every entry up to the head in ``resume``.
 
         Raises:
-            ValueError: ``agent`` is no member, or the settings do not fit the committee.
+            ValueError: ``agent`` is not a member, or the settings do not suit the committee.
         """
         place = committee.place_of(agent)
         if place is None:
@@ -88,7 +88,7 @@ class Replica:
         epochs = resume.epochs or Epochs(committee, settings, resume.head)
         self._application = application
         self._handovers: dict[int, StableCheckpoint] = {}
-        """How earlier epochs ended, by epoch, as far as this replica has the proof."""
+        """The final checkpoint of each earlier epoch for which this replica has the proof."""
         began = [record for record in resume.records if isinstance(record, Began)]
         voting = begun_by(epochs, began) or first_with(signer.public_key, agent, epochs)
         self._state = state = State(voting, place, signer, settings, epochs)
@@ -101,18 +101,18 @@ class Replica:
         self._ticked_ms: int | None = None
         self._halted = self._retired = False
         self._farewell: Began | None = None
-        """How the epoch after this replica's last one begins: others may still lack its word for that."""
+        """Once retired, the proof of the next epoch's start, which peers may still need from this replica."""
         self._farewell_ms = 0
         self.dropped = 0
-        """Frames not kept because a peer had too many waiting for a later view."""
+        """Number of frames dropped because a peer had too many buffered for a future view."""
         if state.is_checkpoint_due and state.executed not in state.checkpoints.votes:
-            # The crash came between executing and signing the checkpoint.
+            # The replica crashed between executing and signing the checkpoint.
             self._execution.checkpoint()
         self._leave_renounced()
         self._ordering.vote_again()
 
     def _set_to_work(self, state: State) -> None:
-        """Give every part of the machine ``state``."""
+        """Create all components of the replica for ``state``."""
         self._execution = Execution(state, self._apply)
         self._ordering = Ordering(state, self._execution)
         self._catch_up = CatchUp(state, self._execution)
@@ -120,11 +120,11 @@ class Replica:
         self._succession.restored()
         self._future: dict[AgentId, deque[Receive]] = {it: deque() for it in state.committee.ids}
         self._replayed = state.view if state.entered else -1
-        """The view for which what had come too early was taken up."""
+        """The view for which the buffered early messages were last replayed."""
         self._shunned: frozenset[int] = frozenset()
 
     def _leave_renounced(self) -> None:
-        """Vote in no view in which votes may have been cast that a restored vote log lacks."""
+        """Skip the views in which this key may have cast votes that a restored vote log lacks."""
         s = self._state
         if s.view < s.renounced:
             self._succession.start(s.renounced)
@@ -133,26 +133,26 @@ class Replica:
         self._convicted = self._application(entry)
         return self._convicted
 
-    # --- what shells may ask ------------------------------------------------------------------
+    # --- status for the runtime -------------------------------------------------------------------
 
     @property
     def view(self) -> int:
-        """The view this replica is in, or changes to."""
+        """The view that this replica is in or is changing to."""
         return self._state.view
 
     @property
     def entered(self) -> bool:
-        """False while a view change is under way."""
+        """False while a view change is in progress."""
         return self._state.entered
 
     @property
     def primary(self) -> AgentId:
-        """Who leads the current view."""
+        """The primary of the current view."""
         return self._state.committee.ids[self._state.primary]
 
     @property
     def executed(self) -> int:
-        """Sequence number up to which it has executed."""
+        """The last executed sequence number."""
         return self._state.executed
 
     @property
@@ -167,46 +167,49 @@ class Replica:
 
     @property
     def constitution(self) -> Genesis:
-        """The genesis or the charter of that epoch."""
+        """The genesis or epoch configuration of the current epoch."""
         return self._state.committee.genesis
 
     @property
     def retired(self) -> bool:
-        """Whether another key has taken its place."""
+        """Whether this replica's key has been replaced."""
         return self._retired
 
     @property
     def handover(self) -> Began | None:
-        """The charter of this replica's epoch with its proof; None where there is no proof."""
+        """The newest epoch configuration with the proof of its start, or None if there is no proof."""
         began = self._farewell or self._state.began
         return began if began is not None and began.proof else None
 
     @property
     def pending(self) -> int:
-        """Submissions that are not ordered yet."""
+        """Number of submissions that are not ordered yet."""
         return len(self._state.pending.waiting)
 
     @property
     def busy(self) -> bool:
-        """Whether anything waits to be ordered or a view change is under way."""
+        """Whether work is pending or a view change is in progress."""
         s = self._state
         return not s.entered or s.is_at_end or s.oldest_work_ms() is not None
 
     @property
     def remembers(self) -> bool:
-        """Whether it knows all that its key has signed, or is in a view that began after the loss."""
+        """Whether the vote log is complete, or the replica has entered a view that began after votes were lost."""
         return not self._state.renounced or self._state.entered
 
     @property
     def ready(self) -> bool:
-        """Whether it takes part: in a view, with a quorum heard lately, and not behind."""
+        """Whether the replica is in a view, in recent contact with a quorum, and not lagging."""
         if self._state.quarantine.is_violated or self._retired:
             return False
         return self._state.entered and self._catch_up.in_touch() and not self._catch_up.behind()
 
     @property
     def phase(self) -> str:
-        """Idle, pre-prepared, prepared, committed of the oldest batch; or view-change, halted."""
+        """The phase of the oldest batch, or the replica's special state.
+
+        Phases: idle, pre-prepared, prepared, committed. Special states: view-change, halted, retired.
+        """
         if self._state.quarantine.is_violated:
             return "halted"
         if self._retired:
@@ -220,7 +223,7 @@ class Replica:
 
     @property
     def holdings(self) -> dict[str, int]:
-        """How much it keeps of everything that a peer or an author could make grow."""
+        """The sizes of all collections that a peer or a client could cause to grow."""
         s = self._state
         return {
             "slots": len(s.log.slots),
@@ -230,13 +233,14 @@ class Replica:
             "future frames": max(map(len, self._future.values())),
         }
 
-    # --- the machine --------------------------------------------------------------------------
+    # --- event handling ---------------------------------------------------------------------------
 
     def step(self, event: Event) -> Sequence[Effect]:
-        """Take one event; what is to be done for it, in order.
+        """Process one event and return the effects to perform, in order.
 
         Raises:
-            engine.consensus.checkpoint.Diverged: more than f replicas lie, or own state is damaged.
+            engine.consensus.checkpoint.Diverged: More than f replicas are Byzantine, or this
+                replica's state is corrupt.
         """
         s = self._state
         if not s.quarantine.heard:
@@ -247,12 +251,12 @@ class Replica:
             elif type(event) is Tick:
                 self._tick(event.now_ms)
             self._follow_up()
-        s = self._state  # Another one where an epoch began.
+        s = self._state  # The state object is replaced when an epoch begins.
         out, s.out = s.out, []
         return out
 
     def _follow_up(self) -> None:
-        """Do what may follow from anything but a vote that only was counted."""
+        """Run the follow-up work for any event other than a vote that was merely counted."""
         s = self._state
         if s.quarantine.places is not self._shunned:
             self._shun()
@@ -267,7 +271,7 @@ class Replica:
             self._ordering.propose()
 
     def _shun(self) -> None:
-        """Let every part know of those who were convicted in this step."""
+        """Inform all components of the replicas that were quarantined in this step."""
         places = self._state.quarantine.places
         if self._state.quarantine.is_violated:
             return
@@ -278,10 +282,10 @@ class Replica:
             self._catch_up.shun()
             self._succession.shun()
 
-    # --- from one epoch to the next -------------------------------------------------------------
+    # --- epoch changes ----------------------------------------------------------------------------
 
     def _begin_epoch(self) -> None:
-        """Leave the epoch that is over for ever; in the next one nothing has been voted on yet."""
+        """Leave the finished epoch. Start the next one with fresh state, or retire if the key was replaced."""
         old = self._state
         following = old.epochs.committees[old.committee.epoch + 1]
         charter, stable = following.genesis, old.checkpoints.stable
@@ -320,7 +324,7 @@ class Replica:
             self._state.out.append(Halted(tuple(sorted(self._state.quarantine.proven))))
 
     def _step_halted(self, event: Event) -> None:
-        """Only say where this replica is, and give others what they lack."""
+        """Handle an event while halted or retired: only send status and serve what peers lack."""
         self._halt()
         if isinstance(event, Tick):
             self._pass_time(event.now_ms)
@@ -330,7 +334,7 @@ class Replica:
             self._receive(event)
 
     def _say_farewell(self) -> None:
-        """Show, now and then, how this replica's last epoch ended: who waits for its vote needs no more."""
+        """Periodically broadcast the final checkpoint after retiring, so that no peer waits for our vote."""
         s = self._state
         if self._farewell is not None and s.now_ms >= self._farewell_ms:
             self._farewell_ms = s.now_ms + s.settings.idle_status_ms
@@ -359,7 +363,7 @@ class Replica:
             self._state.out.append(Trace(me, "submission", refused=str(error)))
 
     def _receive(self, event: Receive) -> bool:
-        """Take a packet; False when all that came of it is one vote more in its place."""
+        """Process a packet. Return False if its only result was that a vote was counted."""
         s = self._state
         peer, frame = s.quarantine.heard.get(event.peer), event.frame
         kind, message, refused = "unknown", None, ""
@@ -382,11 +386,11 @@ class Replica:
             message = s.committee.read(frame)
             kind = message.kind
             if message.replica != peer:
-                # Not its own word: a screen that took it for one would see honest ones lie.
+                # Label forwarded messages, or the UI would show honest peers as equivocating.
                 kind = f"passed-on {kind}"
                 self._hear_of(message, frame, proposal, event)
-            # What comes most often has its own line, without ``match`` or ``isinstance``: they ask a
-            # struct's class, which costs much more.
+            # Votes are the hot path. ``type() is`` is much faster on structs than ``match`` or
+            # ``isinstance``.
             elif type(message) is Commit or type(message) is Prepare:
                 if message.view != s.view or not s.entered:
                     self._check_view(message.view, event)
@@ -404,9 +408,9 @@ class Replica:
         return moved
 
     def _check_asks(self, kind: str) -> None:
-        """Refuse the word of the convicted, and everyone's once this replica has halted.
+        """Reject a packet from a quarantined peer, or from any peer once this replica has halted.
 
-        What is settled may be read by anyone.
+        ``Fetch`` is exempt, because any member may read committed entries.
         """
         if kind != Fetch.kind:
             halted = self._state.quarantine.is_violated or self._retired
@@ -431,7 +435,7 @@ class Replica:
     def _hear(
         self, message: Rarer, frame: bytes, proposal: Proposal | None, event: Receive
     ) -> None:
-        """Take what a peer says itself in ``frame``, which may have come with a batch."""
+        """Handle a message that the peer signed itself. ``proposal`` holds the batch, if one came with it."""
         match message:
             case PrePrepare():
                 self._check_view(message.view, event)
@@ -453,13 +457,13 @@ class Replica:
     def _hear_of(
         self, message: AnyMessage, frame: bytes, proposal: Proposal | None, event: Receive
     ) -> None:
-        """Take what a peer shows of another's word.
+        """Handle a message that a peer forwarded from another replica.
 
-        What proves itself may come from anyone. Votes are compared, but count over their sender's own
-        channel only.
+        Messages that carry their own proof are accepted from any peer. Forwarded votes are checked
+        for equivocation, but a vote counts only if it arrives on its signer's own channel.
 
         Raises:
-            Refused: only its signer may send this.
+            Refused: Only the signer may send this kind of message.
         """
         s = self._state
         if message.replica in s.quarantine.places:
@@ -477,7 +481,7 @@ class Replica:
                 raise Refused("sent by another than its signer")
 
     def _check_view(self, view: int, event: Receive) -> None:
-        """Refuse what is of another view than the present one, and keep it if that is to come."""
+        """Reject a message that is not for the current view, and buffer it if it is for a future view."""
         s = self._state
         if view < s.view:
             raise Refused("of an old view")
@@ -485,7 +489,7 @@ class Replica:
             self._keep_for_later(event)
             raise Refused("kept until its view is entered")
 
-    # --- messages for views not entered yet ----------------------------------------------------
+    # --- messages for future views ----------------------------------------------------------------
 
     def _keep_for_later(self, event: Receive) -> None:
         kept, settings = self._future[event.peer], self._state.settings

@@ -1,4 +1,4 @@
-"""From the state to the vote log and back: what a replica must remember to keep its word."""
+"""Conversion between replica state and vote log, so that a restarted replica never contradicts itself."""
 
 from collections.abc import Iterable
 
@@ -25,7 +25,7 @@ from engine.consensus.state import State
 
 
 def snapshot(state: State) -> tuple[AnyRecord, ...]:
-    """All that the vote log has to hold now; what is at or below the stable checkpoint is not."""
+    """Return all records that the vote log must hold now, omitting votes up to the stable checkpoint."""
     records: list[AnyRecord] = [] if state.began is None else [state.began]
     if state.renounced:
         records.append(Renounced(state.renounced))
@@ -52,7 +52,7 @@ def _slot_records(state: State, slot: Slot) -> Iterable[AnyRecord]:
 
 
 def restore(state: State, records: Iterable[AnyRecord]) -> None:
-    """Bring a fresh ``state`` to where the vote log says it was. Frames are its own, so trusted."""
+    """Restore a fresh ``state`` from the vote log. The frames are the replica's own and are trusted."""
     kept = list(records)
     for record in kept:
         _restore_view(state, record)
@@ -72,15 +72,15 @@ def _restore_view(state: State, record: AnyRecord) -> None:
     elif isinstance(record, Entered):
         message = state.committee.read(record.frame)
         assert isinstance(message, NewView), "the vote log holds what was written"
-        # Views only rise, and records stand in the order in which they were written.
+        # Views only increase, and records are in the order in which they were written.
         state.turn_to(message.view, entered=True)
         state.new_view_frame, state.view_change_frame = record.frame, b""
         votes = [state.committee.read(frame) for frame in message.view_changes]
         state.plan_stable = max(
             vote.stable.sequence_number for vote in votes if isinstance(vote, ViewChange)
         )
-        # Also where the window, from a checkpoint long ago, does not reach what the view begins
-        # with: a primary that put nothing else there before the crash may not do so after it.
+        # This also covers re-proposed batches that lie beyond the window of an old checkpoint. The
+        # primary must not propose anything else at those numbers after a crash.
         state.next_number = state.plan_stable + len(message.pre_prepares) + 1
     elif isinstance(record, Voted):
         message = state.committee.read(record.frame)

@@ -1,4 +1,4 @@
-"""Where a replica starts from, and in which epoch: what its ledger and its vote log held (pure)."""
+"""A replica's starting state and epoch, derived from its ledger and vote log. No I/O."""
 
 from collections.abc import Collection, Iterable, Sequence
 
@@ -11,7 +11,7 @@ from engine.vocabulary import AgentId
 
 
 class Resume:
-    """Where a replica starts: an empty one, or what ledger and vote log held."""
+    """The state that a replica starts from: empty, or loaded from its ledger and vote log."""
 
     def __init__(
         self,
@@ -21,10 +21,9 @@ class Resume:
         convicted: Collection[AgentId] = (),
         epochs: Epochs | None = None,
     ) -> None:
-        """Take what was kept: ``records`` is the vote log.
+        """Hold the loaded state. ``records`` is the vote log.
 
-        ``clients`` and ``epochs`` have seen every entry up to ``head``, and these convict
-        ``convicted``.
+        ``clients``, ``epochs`` and ``convicted`` must reflect every entry up to ``head``.
         """
         self.convicted = convicted
         self.head = head
@@ -34,9 +33,9 @@ class Resume:
 
 
 def begun_by(epochs: Epochs, began: Sequence[Began]) -> Committee | None:
-    """Who counts in the epoch that the vote log was begun in; None where it names none.
+    """Return the committee of the epoch recorded in the vote log, or None if it records none.
 
-    The ledger may have been lost meanwhile, and be behind the votes.
+    The ledger may be behind the vote log, for example after it was lost.
     """
     if not began:
         return None
@@ -52,7 +51,7 @@ def begun_by(epochs: Epochs, began: Sequence[Began]) -> Committee | None:
 
 
 def first_with(public_key: bytes, agent: AgentId, epochs: Epochs) -> Committee:
-    """The first epoch in which ``agent`` has this key: a vote log that names none is from there."""
+    """Return the first committee in which ``agent`` has this key, for a vote log that records no epoch."""
     for committee in epochs.committees:
         if committee.genesis.agent_keys()[agent] == public_key:
             return committee

@@ -1,10 +1,11 @@
-"""The shell around one replica: bus and clock in, disk and bus out, effects strictly in order.
+"""The runtime that connects one replica to the bus, the clock and the disk.
 
-What was read from the bus is stepped through the core in rounds; the votes of a round are written
-ahead with one sync and its entries in one transaction, then everything else of it happens in order.
-The other way round, a message or an entry before its vote, never happens. The ledger is not synced with each entry: whatever was committed is
-certified in the vote logs of a quorum, and is committed again from them. It is synced before votes
-are forgotten, at each checkpoint.
+Messages from the bus are passed to the core in rounds. A round's votes are written first with one
+sync, then its entries in one transaction, and then its other effects are performed in order. A
+message is never sent, and an entry never stored, before its vote is on disk.
+
+The ledger is not synced for each entry, because a committed entry can be recovered from the vote
+logs of a quorum. It is synced at each checkpoint, before votes are discarded.
 """
 
 import asyncio
@@ -55,13 +56,13 @@ from engine.vocabulary import AgentId, Entry, TraceEvent
 
 BUSY_TICK_S = 0.05
 IDLE_TICK_S = 0.2
-"""Five agents that tick five times a second cost nothing; timeouts are several times that."""
+"""Five ticks a second cost almost nothing, and the timeouts are several times as long."""
 TELL_EPOCH_S = 1.0
-"""Between two words to authors of how the present epoch began; there are none in the first."""
+"""Interval between announcements of the current epoch to clients. The first epoch is not announced."""
 ROUND = 16
-"""Messages of each source in one round: enough to share a sync, few enough to stay fair."""
+"""Messages per source in one round: enough to share a sync, few enough to stay fair."""
 _STAMP = 8
-"""Bytes before each frame on the bus: the sender's monotonic clock, for the trace only."""
+"""Size of the prefix of each frame on the bus: the sender's monotonic time, used only for tracing."""
 
 log = structlog.get_logger()
 
@@ -71,18 +72,18 @@ OnEvidence = Callable[[Evidence], None]
 
 
 class Fold(NamedTuple):
-    """The application that a replica feeds, and whom the ledger convicts so far."""
+    """The application that a replica passes entries to, with its state at the head of the ledger."""
 
     apply: Application = no_application
     convicted: Collection[AgentId] = ()
     clients: ClientTable | None = None
-    """What the ledger has of whom, where the application knows; else the whole ledger is read."""
+    """The client table, if the application has it. Otherwise it is rebuilt from the whole ledger."""
     epochs: Kept | None = None
-    """And its epochs."""
+    """The saved epoch state that goes with ``clients``."""
 
 
 class Source(NamedTuple):
-    """Where a message came from: the kind of subject and who alone may publish there."""
+    """The origin of a message: the kind of subject, and the only user that may publish on it."""
 
     kind: str
     name: str
@@ -95,7 +96,7 @@ def _source_of(subject: str) -> Source:
 
 
 class ReplicaRuntime:
-    """One agent's replica at work."""
+    """Runs one agent's replica and performs its effects."""
 
     def __init__(
         self,
@@ -106,7 +107,7 @@ class ReplicaRuntime:
         votes: VoteLog,
         clock: Clock,
     ) -> None:
-        """Put the parts together; ``open`` makes them."""
+        """Assemble the runtime from its parts. Use ``open`` to create them."""
         self._agent = agent
         self._replica = replica
         self._bus = bus
@@ -126,7 +127,7 @@ class ReplicaRuntime:
         self._peers: tuple[AgentId, ...] = ()
         self._authors: tuple[str, ...] = ()
         self._subscribed = 0
-        """How many of them are heard."""
+        """Number of authors in ``_authors`` that are already subscribed to."""
 
     @classmethod
     def open(
@@ -147,15 +148,16 @@ class ReplicaRuntime:
         fold: Fold | None = None,
         may_begin: bool | None = None,
     ) -> "ReplicaRuntime":
-        """The replica of ``agent``, continued from its ledger and its vote log.
+        """Create the runtime of ``agent``, resuming from its ledger and vote log.
 
-        ``fold`` has taken every entry of ``store``. From then on each entry goes to it in the step
-        that commits it, and to ``on_execute`` once it is in the ledger. ``may_begin`` says whether
-        this key has surely signed no vote yet; without it an empty ledger says so.
+        ``fold`` must already have applied every entry in ``store``. It receives each new entry in
+        the step that commits it, and ``on_execute`` receives the entry once it is in the ledger.
+        ``may_begin`` states that this key has never signed a vote. By default that is assumed if
+        the ledger is empty.
 
         Raises:
-            VotesDamaged: the vote log cannot be used, so this agent may not vote.
-            ValueError: ``agent`` is no member, or the settings do not fit the committee.
+            VotesDamaged: The vote log is unusable, so this agent must not vote.
+            ValueError: ``agent`` is not a member, or the settings do not suit the committee.
         """
         chosen = settings or settings_of(genesis)
         committee = Committee(genesis, verifier)
@@ -176,36 +178,36 @@ class ReplicaRuntime:
         runtime.on_evidence = on_evidence or runtime.on_evidence
         return runtime
 
-    # --- what others may ask -------------------------------------------------------------------
+    # --- status -----------------------------------------------------------------------------------
 
     @property
     def view(self) -> int:
-        """The view this replica is in, or changes to."""
+        """The view that this replica is in or is changing to."""
         return self._replica.view
 
     @property
     def primary(self) -> AgentId:
-        """Who leads that view."""
+        """The primary of the current view."""
         return self._replica.primary
 
     @property
     def executed(self) -> int:
-        """Sequence number up to which it has executed."""
+        """The last executed sequence number."""
         return self._replica.executed
 
     @property
     def phase(self) -> str:
-        """Idle, pre-prepared, prepared, committed or view-change."""
+        """The replica's phase: idle, pre-prepared, prepared, committed, view-change, halted or retired."""
         return self._replica.phase
 
     @property
     def ready(self) -> bool:
-        """Whether it takes part: in a view, in touch with a quorum, and not behind."""
+        """Whether the replica is in a view, in contact with a quorum, not lagging, and has disk space."""
         return self._replica.ready and self._room.is_there
 
     @property
     def remembers(self) -> bool:
-        """False for an agent that was restored alone: it may have said what it no longer knows."""
+        """False while an agent that was restored alone from a backup may be missing votes that it cast."""
         return self._replica.remembers
 
     @property
@@ -215,24 +217,25 @@ class ReplicaRuntime:
 
     @property
     def dropped(self) -> int:
-        """Messages dropped because a source had too many waiting."""
+        """Number of messages dropped because a source's queue was full."""
         return self._inbox.dropped + self._replica.dropped
 
     async def executed_more(self) -> None:
-        """Return after the next execution."""
+        """Wait until the next entry is executed."""
         await self._more.wait()
 
     def submit(self, signed: bytes) -> None:
-        """Have an encoded ``Signed`` submission ordered, as if its author had published it."""
+        """Queue an encoded ``Signed`` submission, as if its author had published it on the bus."""
         self._take(Source("submit", self._agent), signed)
 
-    # --- at work -------------------------------------------------------------------------------
+    # --- main loop --------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Work until cancelled.
+        """Run the replica until cancelled.
 
         Raises:
-            engine.consensus.checkpoint.Diverged: a quorum has another history: people must look.
+            engine.consensus.checkpoint.Diverged: A quorum has a different history. An operator must
+                investigate.
         """
         try:
             await self._subscribe()
@@ -253,7 +256,8 @@ class ReplicaRuntime:
             self._votes.close()
 
     async def _sleep(self, seconds: float) -> None:
-        # A timer and an event: a timeout's cancellation would cost more than the message it waits for.
+        # Use a timer and an event. A timeout's cancellation would cost more than handling the
+        # message.
         self._awake.clear()
         timer = asyncio.get_running_loop().call_later(seconds, self._awake.set)
         try:
@@ -262,7 +266,7 @@ class ReplicaRuntime:
             timer.cancel()
 
     def hear_from(self, authors: Iterable[str]) -> None:
-        """Take what ``authors`` submit, too: whoever got a key since the founding has a subject of his own."""
+        """Also accept submissions from ``authors``. Each key added after bootstrap has its own subject."""
         self._authors = tuple(dict.fromkeys((*self._authors, *authors)))
 
     async def _hear_newcomers(self) -> None:
@@ -289,7 +293,7 @@ class ReplicaRuntime:
         return self._replica.step(Tick(self._clock.monotonic_ns() // 1_000_000))
 
     async def _tell_of_epoch(self) -> None:
-        """Tell authors, again and again, under which charter their word counts now."""
+        """Periodically announce the current epoch configuration to clients."""
         handover, now_ns = self._replica.handover, self._clock.monotonic_ns()
         if handover is None or now_ns - self._told_ns < TELL_EPOCH_S * 1e9:
             return
@@ -316,7 +320,8 @@ class ReplicaRuntime:
     # --- effects -------------------------------------------------------------------------------
 
     async def _carry_out(self, effects: Sequence[Effect]) -> None:
-        # What stands behind a compaction is kept after it, or the compaction would forget it.
+        # Records that follow a compaction must be written after it, or the compaction would drop
+        # them.
         ends = [place for place, effect in enumerate(effects, 1) if type(effect) is Compact]
         first = 0
         for end in (*ends, len(effects)):
@@ -326,9 +331,9 @@ class ReplicaRuntime:
 
     async def _do(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
-            match effect:  # What comes most often stands first.
+            match effect:  # The most frequent effects come first.
                 case Persist():
-                    pass  # Kept already.
+                    pass  # Already written by ``_keep``.
                 case Broadcast():
                     word = "head" if effect.status else "pbft"
                     await self._say(f"{word}.{self._agent}", effect.frame)
@@ -339,8 +344,8 @@ class ReplicaRuntime:
                 case Send():
                     await self._say(f"pbft.{self._agent}.{effect.peer}", effect.frame)
                 case Compact():
-                    # Votes are all that a machine without power has of an entry: they are only
-                    # forgotten once the ledger holds it for good.
+                    # After a power failure, an unsynced entry exists only as votes. Sync the ledger
+                    # before discarding them.
                     await self._room.finish(self._store.sync)
                     await self._room.finish(partial(self._votes.replace, effect.records))
                 case Serve():
@@ -362,10 +367,10 @@ class ReplicaRuntime:
                 self.on_retired(effect.epoch)
 
     async def _keep(self, effects: Sequence[Effect]) -> None:
-        """Keep all votes and entries among ``effects``.
+        """Write all votes and entries in ``effects`` to disk.
 
-        The votes with one sync, and first: an entry's certificate may hold one of them, and a vote
-        that an entry rests on must not be forgotten in a crash while the entry is not.
+        The votes go first, with one sync. An entry's certificate may include one of them, so a
+        crash must not keep the entry and lose the vote.
         """
         records: list[AnyRecord] = []
         entries: list[Entry] = []
@@ -381,7 +386,7 @@ class ReplicaRuntime:
             await self._room.finish(partial(self._store.append, entries, received_ns))
 
     async def _tell(self, effect: Execute) -> None:
-        """Tell everyone of an entry that the ledger holds."""
+        """Notify the callback, the waiters and the followers of an entry that is now in the ledger."""
         self.on_execute(effect.entry)
         self._more.set()
         self._more = asyncio.Event()
@@ -412,7 +417,7 @@ class ReplicaRuntime:
 
 
 def _counted(store: EntryStore, epochs: Epochs) -> tuple[ClientTable, Epochs]:
-    """What a whole ledger says of its authors and its epochs."""
+    """Rebuild the client table and the epochs by reading the whole ledger."""
     clients, following = ClientTable(), 1
     while entries := store.read(following, 256):
         for entry in entries:

@@ -1,4 +1,4 @@
-"""Entries for those who missed them: other replicas, and followers without a vote."""
+"""Serving of ledger entries to lagging replicas and to non-voting followers."""
 
 from collections.abc import Sequence
 
@@ -11,34 +11,34 @@ from engine.ports import Bus, EntryStore
 from engine.vocabulary import AgentId, Entry
 
 MOST_BYTES = 512 << 10
-"""Entries in one answer stay within a frame."""
+"""Size limit for the entries in one response, so that it fits in a frame."""
 MOST_ENTRIES = 64
 MOST_ANSWERS = 4
-"""Requests of followers that are answered between two ticks."""
+"""Maximum number of follower requests that are served between two ticks."""
 
 log = structlog.get_logger()
 
 
 class EntryServer:
-    """Reads one agent's ledger on behalf of others, within limits."""
+    """Serves entries from one agent's ledger, with size and rate limits."""
 
     def __init__(self, agent: AgentId, bus: Bus, store: EntryStore) -> None:
-        """Answer as ``agent`` from ``store``."""
+        """Serve entries from ``store`` under the name ``agent``."""
         self._agent = agent
         self._bus = bus
         self._store = store
         self._answered = 0
 
     def tick(self) -> None:
-        """Allow the next few answers."""
+        """Reset the rate limit for the next tick."""
         self._answered = 0
 
     def answer(self, first: int, limit: int) -> bytes:
-        """The packet of entries for a replica that lacks them."""
+        """Return an encoded ``Entries`` packet with up to ``limit`` entries, starting at ``first``."""
         return encode(Entries(tuple(self._entries(first, limit))))
 
     async def announce_again(self, payload: bytes) -> None:
-        """Announce entries that a follower asked for; ignore whoever asks too much or badly."""
+        """Announce the entries that a follower requested. Ignore invalid requests and those over the limit."""
         try:
             asked = decode(payload, LedgerFetch)
         except Malformed:
@@ -55,7 +55,7 @@ class EntryServer:
         try:
             kept = self._store.read(first, max(0, min(limit, MOST_ENTRIES)))
         except ValueError as error:
-            # An old archive that is gone is no reason not to order what is new.
+            # A missing old archive must not stop the ordering of new entries.
             log.error("entries_not_served", first=first, why=str(error))
             return ()
         for entry in kept:

@@ -1,4 +1,4 @@
-"""The numbers of consensus in one place, each with its reason."""
+"""Timeouts and limits of consensus, each with its reason."""
 
 import msgspec
 
@@ -12,72 +12,81 @@ from engine.cluster.quorum import (
 )
 
 SUBMISSION_BYTES = NEW_VIEW_BYTES + (4 << 10)
-"""The longest evidence in its envelope; all other operations hold short typed values."""
+"""Maximum submission size: the largest evidence plus its envelope. All other operations are small."""
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """How one replica paces itself. Agreement never depends on any of these but the period."""
+    """A replica's timeouts and limits. Only the checkpoint period affects agreement."""
 
     checkpoint_period: int = CHECKPOINT_PERIOD
-    """Executed batches between two checkpoints; the same for all replicas of a cluster. A
-    VIEW-CHANGE proves what was prepared in up to two periods, so this bounds its size."""
+    """Number of batches between checkpoints. It must be the same on all replicas.
+
+    A VIEW-CHANGE carries proofs for up to two periods, so this bounds its size.
+    """
     batch_submissions: int = 64
-    """Most submissions in a batch: 64 signature checks are about 10 ms for a backup."""
+    """Maximum submissions in a batch. A backup needs about 10 ms to verify 64 signatures."""
     batch_bytes: int = SUBMISSION_BYTES
-    """A batch, its certificate and its envelope stay well below one frame."""
+    """Maximum batch size. With its certificate and envelope, a batch stays well below one frame."""
     submission_bytes: int = SUBMISSION_BYTES
     in_flight: int = 24
-    """Batches under way at once, which share messages of the bus and syncs of the vote log; while
-    they are, later submissions gather into larger batches."""
+    """Maximum number of batches in flight.
+
+    They share bus messages and vote log syncs, and later submissions accumulate into larger batches
+    in the meantime.
+    """
     pending_submissions: int = 2048
     pending_per_author: int = 256
     pending_bytes_per_author: int = 4 << 20
-    """So that one author cannot take the place of all others."""
+    """Per-author limit, so that one author cannot crowd out the others."""
     request_timeout_ms: int = 700
-    """How long work may stand still before the primary is given up. A decision takes 5-30 ms
-    here and a loaded machine stalls for some 200 ms; failover should take less than 1.5 s."""
+    """How long work may stall before the replica starts a view change.
+
+    A decision takes 5-30 ms, and a loaded machine stalls for about 200 ms. Failover should take
+    less than 1.5 s.
+    """
     starvation_factor: int = 4
-    """A submission may wait this many timeouts while others are served: then the primary is
-    starving its author."""
+    """Number of timeouts that a submission may wait while others are served before it counts as starved."""
     pace_batches: int = 16
     pace_ms: int = 5_600
-    """While work waits, a view executes ``pace_batches`` in this time at least: the stated floor of
-    2.8 batches in a second. It is half of what a primary reaches that uses every timeout up; a
-    healthy one needs 5-30 ms a batch."""
+    """Time in which a view must execute ``pace_batches`` batches while work is pending.
+
+    This is a minimum of 2.8 batches a second, and half the time that a primary would take if it
+    used up every timeout. A healthy primary needs 5-30 ms per batch.
+    """
     view_change_timeout_ms: int = 600
-    """How long the next primary has for its NEW-VIEW once a quorum asked for it."""
+    """How long the next primary has to send its NEW-VIEW once a quorum has requested the view change."""
     backoff_doublings: int = 6
-    """Timeouts double with each view that achieved nothing, up to 2**6 times."""
+    """Timeouts double with each view that makes no progress, up to a factor of 2**6."""
     status_ms: int = 250
-    """Pause between two Status messages when there is something new to say."""
+    """Interval between Status messages while the replica is busy."""
     idle_status_ms: int = 2000
-    """Pause between two Status messages when nothing happens."""
+    """Interval between Status messages while the replica is idle."""
     resend_ms: int = 200
-    """First pause before one's own votes on an undecided batch are sent again; then doubled."""
+    """Initial delay before a replica resends its votes for an uncommitted batch. It doubles each time."""
     resend_most_ms: int = 2000
     relay_ms: int = 200
-    """A submission not ordered by then is handed to the primary, and to everyone at twice that."""
+    """Delay before a pending submission is forwarded to the primary. After twice that, it goes to all."""
     fetch_ms: int = 200
-    """Pause before a gap is taken for a loss and asked for, and between two such requests."""
+    """Delay before missing entries are requested, and the interval between such requests."""
     fetch_entries: int = 64
     answers_per_tick: int = 4
-    """Most requests of one peer that are answered between two ticks."""
+    """Maximum number of one peer's requests that are served between two ticks."""
     future_frames: int = 256
     future_bytes: int = 1 << 20
-    """What one peer may have waiting for a view that this replica has not entered."""
+    """Maximum bytes buffered per peer for a view that this replica has not entered."""
     longest_tick_ms: int = 250
-    """Time in which this process itself stood still does not count against the primary."""
+    """Maximum time that one tick may add, so that a stall of this process is not blamed on the primary."""
 
     @property
     def window(self) -> int:
-        """How far above the stable checkpoint sequence numbers may be used: two periods."""
+        """Distance between the low and high watermarks: two checkpoint periods."""
         return 2 * self.checkpoint_period
 
     def checked_for(self, n: int, f: int) -> "Settings":
-        """These settings, if no NEW-VIEW of ``n`` replicas can be too long to be taken.
+        """Return these settings after checking that a NEW-VIEW of ``n`` replicas fits its size limit.
 
         Raises:
-            ValueError: one could be; says which period would do.
+            ValueError: The checkpoint period is too long. The message gives the maximum.
         """
         fitting = most_checkpoint_period_of(n, f)
         if self.checkpoint_period > fitting:
@@ -89,26 +98,28 @@ class Settings(msgspec.Struct, frozen=True):
 
 
 DEFAULTS = Settings()
-"""What ``settings_for`` gives up to seven replicas."""
+"""The settings that ``settings_for`` returns for up to seven replicas."""
 USUAL_SIZE = 5
-"""Replicas whose messages the times above were chosen for."""
+"""The cluster size for which the default timeouts were chosen."""
 GROWING = (
     *("request_timeout_ms", "view_change_timeout_ms", "pace_ms"),
     *("status_ms", "resend_ms", "relay_ms"),
 )
-"""Times that grow with the cluster."""
+"""The settings that are scaled with the cluster size."""
 LARGE_IN_FLIGHT = 2
-"""With one at a time nothing shares messages of the bus: ``main.py agent replace`` took 18 s instead of
-7 among fifteen. With more of them, less gathers in each."""
+"""Number of batches in flight in a large cluster.
+
+With one, no bus messages are shared: ``main.py agent replace`` took 18 s instead of 7 s with
+fifteen agents. With more than two, each batch gets smaller.
+"""
 
 
 def settings_for(n: int, f: int) -> Settings:
-    """What every process of a cluster uses.
+    """Return the settings for a cluster of ``n`` replicas that tolerates ``f`` faults.
 
-    What one replica says to all has to be checked n - 1 times, often by the same processors. So large
-    clusters say less often what was said before, wait longer before they give anyone up, and have
-    fewer batches under way, in which gathers what is said meanwhile. They also checkpoint more often,
-    for short NEW-VIEWs.
+    Each broadcast is verified n - 1 times, often on the same CPUs. Large clusters therefore resend
+    less often, have longer timeouts, and keep fewer but larger batches in flight. They also
+    checkpoint more often, to keep NEW-VIEWs small.
     """
     period, longer = checkpoint_period_of(n, f), n // USUAL_SIZE
     if longer <= 1:
@@ -118,6 +129,6 @@ def settings_for(n: int, f: int) -> Settings:
 
 
 def settings_of(founding: Genesis) -> Settings:
-    """What every process of the cluster of ``founding`` uses."""
+    """Return the settings for the cluster with the genesis ``founding``."""
     usual = settings_for(founding.n, founding.f)
     return msgspec.structs.replace(usual, checkpoint_period=period_of(founding))

@@ -1,4 +1,4 @@
-"""What one replica knows, and the few ways in which it speaks: shared by all of its parts."""
+"""The state that all components of a replica share, with helpers that emit effects."""
 
 from engine.consensus.checkpoint import Checkpoints
 from engine.consensus.clients import ClientTable, Pending
@@ -35,19 +35,19 @@ SlotVoteKind = type[PrePrepare] | type[Prepare] | type[Commit]
 
 
 class State:
-    """The state of one replica; its parts change it, the facade hands its effects out."""
+    """The state of one replica. The components change it, and ``Replica`` returns its queued effects."""
 
     def __init__(
         self, committee: Committee, me: int, signer: Signer, settings: Settings, epochs: Epochs
     ) -> None:
-        """Begin the epoch of ``committee``, in view 0; ``epochs`` knows the log so far."""
+        """Start the epoch of ``committee`` in view 0. ``epochs`` has processed the log so far."""
         self.committee = committee
         self.me = me
         self.signer = signer
         self.settings = settings
         self.epochs = epochs
         self.executed, self.chain = epochs.head
-        """Sequence number up to which this replica has executed, and the chain digest there."""
+        """The last executed sequence number, and the chain digest after it."""
         self.clients = ClientTable()
         self.pending = Pending(
             settings.pending_submissions,
@@ -59,88 +59,88 @@ class State:
         self.checkpoints = Checkpoints(committee)
         self.turn_to(0, entered=True)
         self.new_view_frame = b""
-        """The NEW-VIEW that began the current view; empty in view 0."""
+        """The NEW-VIEW that started the current view. Empty in view 0."""
         self.view_change_frame = b""
         """This replica's own VIEW-CHANGE while it has not entered ``view``."""
         self.plan_stable = committee.base[0]
-        """The stable checkpoint that the current view began with."""
+        """The stable checkpoint from which the current view started."""
         self.next_number = max(committee.base[0], epochs.head[0]) + 1
-        """Where the primary puts its next batch."""
+        """The sequence number of the primary's next batch."""
         self.began: Began | None = None
-        """What this epoch began with; None in the first epoch of this replica's key."""
+        """The proof of this epoch's start, or None in the first epoch of this replica's key."""
         self.renounced = 0
-        """No vote is cast in any view below this one: those that were may have been lost."""
+        """The replica must not vote in any view below this one, because its votes there may have been lost."""
         self.superseded = False
-        """Whether a quorum of the next epoch was seen at work."""
+        """Whether an entry committed by a quorum of the next epoch was seen."""
         self.now_ms = 0
         self.view_ms = 0
         """When the current view was entered."""
         self.progress_ms = 0
-        """When something was executed last."""
+        """When the last entry was executed."""
         self.failed_views = 0
-        """View changes since something was executed: doubles the timeouts."""
+        """Number of view changes since the last progress. Each one doubles the timeouts."""
         self.out: list[Effect] = []
         self.quarantine = Quarantine(committee, me)
         self.pace = Pace(settings)
 
     @property
     def is_at_end(self) -> bool:
-        """Whether everything of this epoch is executed."""
+        """Whether all entries of this epoch are executed."""
         return self.log.last is not None and self.executed >= self.log.last
 
     @property
     def is_checkpoint_due(self) -> bool:
-        """Whether what is executed now is to be signed as a checkpoint of this epoch."""
+        """Whether the last executed entry is a checkpoint of this epoch that is not stable yet."""
         if self.executed % self.settings.checkpoint_period or self.executed <= self.log.low:
             return False
         return self.log.last is None or self.executed <= self.log.last
 
     @property
     def is_over(self) -> bool:
-        """Whether the next epoch may begin: a quorum of this one, or of that one, has said so."""
+        """Whether the next epoch may begin: a quorum of this epoch or the next has confirmed the boundary."""
         last = self.log.last
         if last is None or self.executed < last:
             return False
         return self.superseded or self.checkpoints.stable.sequence_number >= last
 
     def turn_to(self, view: int, *, entered: bool) -> None:
-        """Be in ``view``, or on the way to it as long as it is not ``entered``."""
+        """Switch to ``view``. ``entered`` is False while the view change is still in progress."""
         self.view = view
         self.entered = entered
         self.primary = self.committee.primary_of(view)
-        """The replica that leads it."""
+        """The replica number of the view's primary."""
         self.is_primary = self.primary == self.me
 
     def slot(self, number: int) -> Slot | None:
-        """The slot of ``number``; None outside the watermarks."""
+        """Return the slot for ``number``, or None outside the watermarks."""
         return self.log.slot(number, self.now_ms)
 
     def digest_of(self, batch: Batch) -> bytes:
-        """What replicas vote on."""
+        """Return the digest of ``batch``, which is the value that replicas vote on."""
         return self.committee.digest_of(batch)
 
     def timeout_ms(self, base: int) -> int:
-        """``base``, doubled with each view that achieved nothing."""
+        """Return ``base``, doubled for each view that made no progress."""
         return base << min(self.failed_views, self.settings.backoff_doublings)
 
     def persist(self, *records: AnyRecord) -> None:
-        """Make ``records`` durable before anything that follows."""
+        """Make ``records`` durable before any later effect."""
         self.out.append(Persist(records))
 
     def broadcast(self, packet: Packet) -> None:
-        """Say it to all other replicas."""
+        """Send ``packet`` to all other replicas."""
         self.out.append(Broadcast(encode_packet(packet)))
 
     def send(self, peer: int, packet: Packet) -> None:
-        """Say it to one replica."""
+        """Send ``packet`` to one replica."""
         self.out.append(Send(self.committee.ids[peer], encode_packet(packet)))
 
     def sign(self, message: Message) -> bytes:
-        """The encoded ``Signed`` around ``message``."""
+        """Sign ``message`` and return it as an encoded ``Signed``."""
         return self.committee.sign(self.signer, message)
 
     def sign_for(self, kind: SlotVoteKind, slot: Slot, digest: bytes) -> Ballot:
-        """This replica's one vote of ``kind`` in this view on ``slot``, signed once only."""
+        """Return this replica's vote of ``kind`` for ``slot`` in this view. It is signed only once."""
         committee = self.committee
         vote = kind(committee.cluster, committee.epoch, self.me, self.view, slot.number, digest)
         word = vote.kind
@@ -149,30 +149,31 @@ class State:
         return kept
 
     def cast(self, kind: type[Prepare] | type[Commit], slot: Slot, digest: bytes) -> None:
-        """Vote: sign, write ahead, tell everyone, count it."""
+        """Sign a vote, count it, write it to the vote log and broadcast it."""
         ballot = self.sign_for(kind, slot, digest)
         votes = slot.prepares if kind is Prepare else slot.commits
         votes[self.me] = ballot
         self.out += (Persist((Voted(ballot.frame),)), Broadcast(ballot.frame))
 
     def accuse(self, first: bytes, second: bytes) -> None:
-        """Report two frames if they are evidence; once by culprit and kind."""
+        """Report two frames as evidence if they conflict, at most once per culprit and kind."""
         evidence = shortest_conflict(first, second, self.committee)
         if evidence is not None:
             self.report(evidence)
 
     def report(self, evidence: Evidence) -> None:
-        """Have proof ordered; once by culprit and kind."""
+        """Report ``evidence`` for submission to the log, at most once per culprit and kind."""
         if self.quarantine.accuse(evidence):
             self.out.append(ReportEvidence(evidence))
 
     def oldest_work_ms(self) -> int | None:
-        """When the oldest thing that should be executed by now came in; None when idle."""
+        """Return when the oldest unexecuted work arrived, or None if the replica is idle."""
         if self.is_at_end:
-            return None  # Only CHECKPOINTs are missing, and they need no primary.
+            return None  # Only CHECKPOINTs are missing, and they do not depend on the primary.
         started = [slot.opened_ms for slot in self.log.undecided(self.executed)]
         if self.log.last is not None:
-            # The primary is to fill up to the boundary: it is late when nothing moves.
+            # The primary must fill the epoch up to its boundary, so it is late whenever there is no
+            # progress.
             started.append(max(self.progress_ms, self.view_ms))
         waiting = next(iter(self.pending.waiting.values()), None)
         if waiting is not None:

@@ -1,4 +1,4 @@
-"""When a primary is given up, and how this replica takes part in the change of view."""
+"""Detection of a failed primary, and this replica's part in the view change protocol."""
 
 from collections.abc import Callable
 
@@ -21,7 +21,7 @@ from engine.consensus.view_change import Plan, check_view_change, plan_of, selec
 
 
 class Succession:
-    """Takes part in view changes; ``behind`` says whether others provably got further."""
+    """Runs view changes for one replica. ``behind`` reports whether this replica is provably lagging."""
 
     def __init__(
         self,
@@ -30,7 +30,7 @@ class Succession:
         execution: Execution,
         behind: Callable[[], bool],
     ) -> None:
-        """Work on ``state``; what a view begins with goes to ``ordering``."""
+        """Operate on ``state``, and pass the PRE-PREPAREs of a new view to ``ordering``."""
         self._state = state
         self._ordering = ordering
         self._execution = execution
@@ -41,17 +41,17 @@ class Succession:
         self._paced_ms = state.now_ms
 
     def restored(self) -> None:
-        """Count this replica's own VIEW-CHANGE that the vote log held."""
+        """Count this replica's own VIEW-CHANGE if the vote log contained one."""
         frame = self._state.view_change_frame
         if frame:
             message = self._state.committee.read(frame)
             assert isinstance(message, ViewChange), "the vote log holds what was written"
             self._newest[self._state.me] = (message, frame)
 
-    # --- giving up a view --------------------------------------------------------------------
+    # --- leaving a view ---------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Give the primary up if its time is over; say again what may have been lost."""
+        """Start a view change if a timeout has expired, or resend a pending VIEW-CHANGE."""
         s = self._state
         if s.entered:
             self._judge()
@@ -62,11 +62,12 @@ class Succession:
             s.broadcast(Vote(s.view_change_frame))
 
     def _judge(self) -> None:
-        """See whether the primary of the view that this replica is in does its work."""
+        """Start a view change if the current primary is stalled or too slow."""
         s = self._state
         judged_ms, self._paced_ms = self._paced_ms, s.now_ms
         oldest = s.oldest_work_ms()
-        # What others executed already is fetched; it says nothing against the primary.
+        # If this replica is merely lagging, it catches up by fetching. That is not the primary's
+        # fault.
         if oldest is None or self._behind():
             return
         if self._overdue(oldest):
@@ -85,7 +86,7 @@ class Succession:
         return stalled or s.now_ms - since >= timeout * s.settings.starvation_factor
 
     def shun(self) -> None:
-        """Count no view change of the convicted, and end the view that one of them leads."""
+        """Discard the VIEW-CHANGEs of quarantined replicas, and leave the view if its primary is one."""
         s = self._state
         for place in s.quarantine.places & self._newest.keys() - {s.me}:
             del self._newest[place]
@@ -93,9 +94,9 @@ class Succession:
             self.start(s.view + 1)
 
     def start(self, view: int) -> None:
-        """Leave all views below ``view`` for ever and ask for it.
+        """Permanently leave all views below ``view`` and broadcast a VIEW-CHANGE for it.
 
-        A view whose primary is convicted is passed over.
+        Views whose primary is quarantined are skipped.
         """
         s = self._state
         assert view > s.view, "views only rise"
@@ -123,10 +124,10 @@ class Succession:
         self._gather()
 
     def on_view_change(self, message: ViewChange, frame: bytes) -> None:
-        """Count a VIEW-CHANGE.
+        """Verify and count a peer's VIEW-CHANGE.
 
         Raises:
-            Refused: it is too long or not signed, or claims what it does not prove.
+            Refused: The message is too long, is wrongly signed, or has an invalid proof.
         """
         s = self._state
         if len(frame) > view_change_bytes_of(s.committee.n, s.committee.f):
@@ -146,7 +147,8 @@ class Succession:
         self._gather()
 
     def _join(self) -> None:
-        # f + 1 replicas that want higher views include an honest one (section 4.5.2).
+        # f + 1 replicas that request higher views include an honest one (Castro and Liskov 1999,
+        # section 4.5.2).
         s = self._state
         higher = [vote.view for vote, _ in self._newest.values() if vote.view > s.view]
         if len(higher) >= s.committee.weak_quorum:
@@ -160,15 +162,16 @@ class Succession:
         if s.is_primary and len(votes) >= s.committee.quorum:
             self._begin(votes[: s.committee.quorum])
             return
-        # Who is further has left this view as well, and says only the newest thing again: were it
-        # not counted, replicas in two views could wait for each other for ever.
+        # A replica in a higher view has left this one too, but resends only its newest VIEW-CHANGE.
+        # If it were not counted, replicas in two views could wait for each other forever.
         leaving = sum(vote.view >= s.view for vote, _ in self._newest.values())
         if leaving >= s.committee.quorum and self._deadline_ms is None:
             base = s.settings.view_change_timeout_ms
-            # ``start`` counted this view as failed already: the first one has ``base``.
+            # Halve it because ``start`` already counted this view as failed. The first attempt gets
+            # ``base``.
             self._deadline_ms = s.now_ms + s.timeout_ms(base) // 2
 
-    # --- beginning a view --------------------------------------------------------------------
+    # --- entering a view --------------------------------------------------------------------------
 
     def _begin(self, votes: list[tuple[ViewChange, bytes]]) -> None:
         s = self._state
@@ -185,10 +188,11 @@ class Succession:
         s.broadcast(Vote(frame))
 
     def on_new_view(self, message: NewView, frame: bytes) -> None:
-        """Enter the view, if what it begins with follows from its own contents.
+        """Verify a NEW-VIEW and enter its view.
 
         Raises:
-            Refused: it is too long or not signed, or it does not follow; that is evidence.
+            Refused: The message is too long, wrongly signed or inconsistent. An inconsistent one is
+                also reported as evidence.
         """
         s = self._state
         if len(frame) > NEW_VIEW_BYTES:

@@ -1,11 +1,11 @@
-"""How a view ends and the next begins, as pure functions that every replica computes for itself.
+"""Validation of VIEW-CHANGE and NEW-VIEW messages. Every replica runs it independently. No I/O.
 
-A VIEW-CHANGE shows the stable checkpoint and, for each sequence number above it, the proof of the
-highest view in which its sender prepared something (Castro and Liskov 1999, section 4.4). From a
-quorum of them follows, without any choice, what the new view starts with: ``select``.
+A VIEW-CHANGE carries the sender's stable checkpoint and, for each sequence number above it, the
+prepared certificate of the highest view (Castro and Liskov 1999, section 4.4). ``select`` derives
+the start of the new view deterministically from a quorum of them.
 
-No proof holds more votes than it needs: whoever shows it on repeats all that it holds, and
-what a liar padded would make an honest replica's VIEW-CHANGE too long to be taken.
+A proof may not contain more votes than it needs. Replicas forward proofs whole, so a padded proof
+could push an honest replica's VIEW-CHANGE over the size limit.
 """
 
 from collections.abc import Sequence
@@ -25,18 +25,18 @@ from engine.consensus.messages import (
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """What a new view starts with."""
+    """The stable checkpoint and the batches that a new view starts with."""
 
     stable: StableCheckpoint
     slots: tuple[tuple[int, bytes], ...]
-    """Sequence number and digest, without gaps, from just above the stable checkpoint on."""
+    """Consecutive (sequence number, digest) pairs, starting just above the stable checkpoint."""
 
 
 def check_stable(stable: StableCheckpoint, committee: Committee) -> None:
-    """Check the quorum of CHECKPOINTs.
+    """Check that exactly a quorum signed the stable checkpoint, or that it is the start of the epoch.
 
     Raises:
-        Refused: they do not prove it.
+        Refused: The proof is invalid.
     """
     first, chain = committee.base
     if stable.sequence_number <= first:
@@ -58,10 +58,10 @@ def check_stable(stable: StableCheckpoint, committee: Committee) -> None:
 
 
 def check_prepared(proof: Prepared, committee: Committee) -> PrePrepare:
-    """The PRE-PREPARE that ``proof`` proves to have been prepared.
+    """Verify a prepared certificate and return its PRE-PREPARE.
 
     Raises:
-        Refused: it does not prove it.
+        Refused: The certificate is invalid.
     """
     header = committee.open(proof.pre_prepare)
     if not isinstance(header, PrePrepare):
@@ -86,15 +86,16 @@ def check_prepared(proof: Prepared, committee: Committee) -> PrePrepare:
 
 
 def check_view_change(message: ViewChange, committee: Committee, window: int) -> None:
-    """Check everything that a VIEW-CHANGE claims; its own signature is the caller's to check.
+    """Verify all proofs in a VIEW-CHANGE. The caller must verify the message's own signature.
 
     Raises:
-        Refused: a claim is not proved.
+        Refused: A proof is invalid.
     """
     check_stable(message.stable, committee)
     last = message.stable.sequence_number
     highest = last + window
-    # So many rising numbers do not fit the window: one more than a window is never taken.
+    # Numbers must increase within the window, so an oversized list fails by proof ``window + 1`` at
+    # the latest.
     for proof in message.prepared[: window + 1]:
         header = check_prepared(proof, committee)
         if header.view >= message.view:
@@ -105,10 +106,10 @@ def check_view_change(message: ViewChange, committee: Committee, window: int) ->
 
 
 def select(view_changes: Sequence[ViewChange], committee: Committee) -> Plan:
-    """What follows from a quorum of checked VIEW-CHANGEs, the same for whoever computes it.
+    """Compute the start of a new view from a quorum of verified VIEW-CHANGEs, deterministically.
 
-    The highest stable checkpoint wins; for each number above it the proof of the highest view
-    wins; numbers that nobody prepared below the highest one get the null batch.
+    The highest stable checkpoint wins. For each number above it, the proof from the highest view
+    wins. Gaps below the highest prepared number get the null batch.
     """
     stable = max((vote.stable for vote in view_changes), key=lambda it: it.sequence_number)
     chosen: dict[int, PrePrepare] = {}
@@ -131,10 +132,12 @@ def select(view_changes: Sequence[ViewChange], committee: Committee) -> Plan:
 
 
 def plan_of(message: NewView, committee: Committee, window: int) -> Plan:
-    """The plan of a NEW-VIEW, recomputed; its own signature is the caller's to check.
+    """Verify a NEW-VIEW by recomputing its plan, and return the plan.
+
+    The caller must verify the message's own signature.
 
     Raises:
-        Refused: a vote in it is not proved, or what it starts with does not follow from them.
+        Refused: A VIEW-CHANGE in it is invalid, or its PRE-PREPAREs do not match the plan.
     """
     if message.replica != committee.primary_of(message.view):
         raise Refused("new-view of the wrong primary")

@@ -1,7 +1,8 @@
-"""The form of a vote log on disk: framed, checksummed groups of records, and how they are read.
+"""On-disk format of the vote log: length-prefixed, checksummed groups of records. No I/O.
 
-Each group is the length, a CRC-32 and the encoded records. Only the last group can be torn, and a
-torn one was never acted upon; damage anywhere else is an error (pure; the file is ``vote_log``'s).
+A group consists of its length, a CRC-32 and the encoded records. Only the last group can be partly
+written, and the replica never acted on such a group. Corruption anywhere else is an error.
+``vote_log`` handles the file itself.
 """
 
 import zlib
@@ -14,13 +15,13 @@ from engine.consensus.effects import AnyRecord
 
 MAGIC = b"incident-commander votes 1\n"
 HEAD = 8
-"""Bytes before each group: length and CRC-32."""
+"""Size of each group's header: length and CRC-32."""
 
 _decoder = msgspec.msgpack.Decoder(tuple[AnyRecord, ...])
 
 
 class DamagedAt(ValueError):
-    """A group before the last one does not hold what was written; ``position`` says where."""
+    """A group other than the last is corrupt. ``position`` is its byte offset."""
 
     def __init__(self, position: int) -> None:
         super().__init__(f"damaged at byte {position}")
@@ -28,16 +29,16 @@ class DamagedAt(ValueError):
 
 
 def framed(records: Sequence[AnyRecord]) -> bytes:
-    """One group, as it is appended."""
+    """Encode ``records`` as one group with its header."""
     group = encode(tuple(records))
     return len(group).to_bytes(4, "big") + zlib.crc32(group).to_bytes(4, "big") + group
 
 
 def parsed(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
-    """The records in ``data``, which begins with ``MAGIC``, and where the last whole group ends.
+    """Return the records in ``data``, which starts with ``MAGIC``, and the end of the last complete group.
 
     Raises:
-        DamagedAt: a group other than the last one is damaged.
+        DamagedAt: A group other than the last is corrupt.
     """
     records: list[AnyRecord] = []
     position = len(MAGIC)

@@ -1,8 +1,9 @@
-"""Where a replica keeps its word: an append-only file of what it signed, checksummed, synced.
+"""A replica's write-ahead log: an append-only, checksummed and synced file of what it signed.
 
-Each ``append`` is one framed record group, durable when it returns, so only the last one can be
-torn; a torn one was never acted upon and is dropped on opening. Damage anywhere else is an error:
-a replica that forgot a vote could sign a second one.
+Each ``append`` writes one group of records and is durable when it returns, so only the last group
+can be partly written. The replica never acted on such a group, and it is dropped on opening.
+Corruption anywhere else is an error, because a replica that lost a vote could sign a conflicting
+one.
 """
 
 import fcntl
@@ -18,19 +19,20 @@ from engine.files import PRIVATE, replace_file
 
 
 class VotesDamaged(ValueError):
-    """A vote log that cannot be used; the message names the file and the remedy."""
+    """The vote log is unusable. The message gives the file and the fix."""
 
 
 class VoteLog:
-    """One replica's vote log, locked for this process alone."""
+    """One replica's vote log, locked exclusively by this process."""
 
     def __init__(self, path: Path, *, may_begin: bool = True) -> None:
-        """Open the log in the file ``path``, or begin it there.
+        """Open the vote log at ``path``, or create it.
 
-        ``may_begin`` is False where a ledger exists, so votes must have been cast.
+        Set ``may_begin`` to False if a ledger exists. Votes must then have been cast, so a missing
+        file is an error.
 
         Raises:
-            VotesDamaged: it is damaged, missing where it must not be, or in use.
+            VotesDamaged: The file is corrupt, unexpectedly missing, or locked by another process.
         """
         self._path = path
         self._lock = os.open(path.with_name(path.name + ".lock"), os.O_RDWR | os.O_CREAT, 0o600)
@@ -46,7 +48,7 @@ class VoteLog:
 
     @property
     def folder(self) -> Path:
-        """Where it lies."""
+        """The directory that contains the vote log."""
         return self._path.parent
 
     def _open(self, *, may_begin: bool) -> tuple[AnyRecord, ...]:
@@ -75,19 +77,19 @@ class VoteLog:
             ) from None
 
     def append(self, records: Sequence[AnyRecord]) -> None:
-        """Add records; on the disk when this returns.
+        """Append records. They are on disk when this returns.
 
         Raises:
-            OSError: they could not be written, and must not be acted on. The call can be repeated.
+            OSError: The records could not be written and must not be acted on. The call can be retried.
         """
         self._file.append(framed(records))
 
     def replace(self, records: Sequence[AnyRecord]) -> None:
-        """Have these records instead of all earlier ones, whole or not at all."""
+        """Atomically replace the contents of the log with ``records``."""
         self._file.replace(chain((MAGIC,), (framed((record,)) for record in records)))
 
     def close(self) -> None:
-        """Close the file and let another process have it."""
+        """Close the file and release the lock."""
         self._file.close()
         if self._lock >= 0:
             os.close(self._lock)

@@ -1,9 +1,11 @@
-"""The council: an incident is a fold of the ordered submissions (pure, the same in every agent).
+"""The replicated state machine, which derives incidents from the ordered submissions. No I/O.
 
-``fold.Council`` applies operations in order. ``authority`` says who may sign what; ``docket`` and
-``state`` hold the values; each stage of an incident is a module of functions over the docket:
-``seeing``, ``planning``, ``deciding`` (counting by ``voting``), ``acting``, ``closing``, and beside
-them ``elapsing``, ``commanding`` and ``convicting``. No clock: time enters as ``Elapsed`` only.
+``engine.council.fold.Council`` applies operations in order and gives the same result in every
+agent. ``engine.council.authority`` defines who may sign which operation, and
+``engine.council.docket`` and ``engine.council.state`` hold the state. Each stage of an incident is
+a module of functions over that state: opening, planning, voting and approval, action results, and
+closing. Further modules handle timeouts, operator commands and quarantine. There is no clock: time
+enters only through ``Elapsed`` operations.
 """
 
 from engine.council.fold import Council

@@ -1,4 +1,4 @@
-"""What came of an action, and what is undone: the actuator's word, and the agents' on it."""
+"""State transitions for the results of actions and undos, and for requests to undo."""
 
 from engine.cluster.certificate import certificate_digest
 from engine.cluster.genesis import ACTUATOR
@@ -18,11 +18,11 @@ from engine.vocabulary import (
 )
 
 _UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
-"""Where an operator may fire the undo: something was done, and nothing is under way."""
+"""Statuses in which an operator may request an undo: an action has run and none is in progress."""
 
 
 def explained(docket: Docket, operation: Explained) -> None:
-    """Keep why a step was not done, for the report that follows and for people."""
+    """Record why a step failed, for the result that follows and for operators."""
     _, attempt, certificate = _certified_as(docket, operation.certificate)
     steps = certificate.plan.undo if operation.undo else certificate.plan.actions
     if not 0 <= operation.step < len(steps):
@@ -33,7 +33,7 @@ def explained(docket: Docket, operation: Explained) -> None:
 
 
 def acted(docket: Docket, operation: Acted) -> None:
-    """Take the actuator's word on one step; only done, for every step, goes on to verifying."""
+    """Record the result of one step. Recovery is verified only once every step has succeeded."""
     incident, attempt, certificate = _certified_as(docket, operation.certificate)
     steps = len(certificate.plan.actions)
     if operation.step in attempt.outcomes:
@@ -50,14 +50,14 @@ def acted(docket: Docket, operation: Acted) -> None:
     elif len(attempt.outcomes) == steps:
         if attempt.recovered and docket.law.fold > 2:
             docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
-        # Who saw a recovery before the action did not see this one.
+        # Recovery reports from before the action do not count as recovery after it.
         attempt.recovered.clear()
         incident.move(IncidentStatus.ACTED)
         docket.tell("acted on", incident.key)
 
 
 def undone(docket: Docket, operation: Undone) -> None:
-    """Take the actuator's word on one step of an undo."""
+    """Record the result of one step of an undo."""
     incident, attempt, certificate = _certified_as(docket, operation.certificate)
     steps = len(certificate.plan.undo)
     if operation.step in attempt.undo_outcomes:
@@ -74,13 +74,13 @@ def undone(docket: Docket, operation: Undone) -> None:
     elif attempt.undo_from is None or attempt.undo_from.is_automatic:
         next_attempt(docket, incident, "undone")
     else:
-        # People had it in hand when one of them fired the undo: it stays with them.
+        # Operators had control of the incident when the undo was requested, so it returns to them.
         incident.move(attempt.undo_from)
         docket.tell(str(attempt.undo_from), incident.key, note="undone")
 
 
 def worse(docket: Docket, operation: Worse) -> None:
-    """Count one agent that sees it worse than before; f+1 fire the undo."""
+    """Count an agent's report that the action made things worse. f+1 reports trigger the undo."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status is not IncidentStatus.ACTED:
         raise Ignored("nothing was done that could have made it worse")
@@ -92,7 +92,7 @@ def worse(docket: Docket, operation: Worse) -> None:
 
 
 def undo_requested(docket: Docket, operation: UndoRequested) -> None:
-    """Take an operator's order to undo what was done in the attempt under way."""
+    """Apply an operator's request to undo the actions of the current attempt."""
     incident = docket.seen(operation.incident, operation.version)
     attempt = incident.attempt
     certificate = attempt.certificate
@@ -121,7 +121,7 @@ def _in_words(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
 
 
 def _certified_as(docket: Docket, name: Digest) -> tuple[Incident, Attempt, Certificate]:
-    """The attempt whose complete certificate is called ``name``."""
+    """Return the incident, attempt and complete certificate with the digest ``name``."""
     for incident in docket.incidents.values():
         for attempt in incident.attempts:
             complete = attempt.certificate

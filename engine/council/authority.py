@@ -1,6 +1,6 @@
-"""Who may sign which operation: the first half of the design's authority table (pure).
+"""Authorization rules: which kind of author may sign which operation. No I/O.
 
-The other half, when an operation counts and its identity, is in ``engine.council.fold``.
+``engine.council.fold`` decides when an authorized operation takes effect and when it is a duplicate.
 """
 
 from enum import Enum, auto
@@ -71,20 +71,20 @@ from engine.vocabulary import (
 
 
 class Office(Enum):
-    """What kind of author somebody is."""
+    """The kinds of author that can sign submissions."""
 
     AGENT = auto()
     OPERATOR = auto()
     ACTUATOR = auto()
     PROBE = auto()
     SPEAKER = auto()
-    """A process that tells people, and speaks for them."""
+    """A notifier, which sends notifications and relays the users' responses."""
     HANDS = auto()
-    """Carries out at a place of its own what is certified."""
+    """A node's executor, which runs certified actions on that node."""
     WATCHER = auto()
-    """Sees from outside what users get."""
+    """An external monitor, which probes the service as users see it."""
     GUEST = auto()
-    """Holds a one-time key, and may only put his own in its place."""
+    """An invitee, whose one-time key can only register the invitee's own key."""
     JOIN_TOKEN = auto()
     """A reusable key that can only add new nodes."""
 
@@ -145,7 +145,7 @@ OFFICE_OF: dict[type[Operation], Office] = {
     Accepted: Office.GUEST,
 }
 SPOKEN: frozenset[type[Operation]] = frozenset({Acknowledged, Remarked})
-"""What a speaker may say too, for the person that it names."""
+"""The operator operations that a notifier may also sign on behalf of a named user."""
 ALSO: dict[Office, frozenset[type[Operation]]] = {
     Office.SPEAKER: SPOKEN | {Told},
     Office.HANDS: frozenset({Acted, Undone, Explained, Altered, Told}),
@@ -154,7 +154,7 @@ ALSO: dict[Office, frozenset[type[Operation]]] = {
     Office.ACTUATOR: frozenset({Told}),
     Office.PROBE: frozenset({Told}),
 }
-"""What an office may say beside its own."""
+"""The operations that each kind of author may sign in addition to its own."""
 
 _OFFICE_AT = {Post.HANDS: Office.HANDS, Post.WATCHER: Office.WATCHER}
 _ANSWERS = (Acknowledged, Remarked, Noted, Ended)
@@ -166,13 +166,15 @@ DUTY_OF: dict[type[Operation], tuple[Role, Step | None]] = {
     Warned: (Role.PREDICTION, None),
     Proposed: (Role.RESOLUTION, Step.PROPOSE),
 }
-"""Operations that belong to a role, and the step after whose end anyone may take it. ``Opened`` and
-``Warned`` start something, so there is no step that could elapse: deputies may claim at once, and
-the f+1 corroborations keep a lone claim harmless."""
+"""For operations that belong to an agent role: that role, and the step after which any agent may act.
+
+``Opened`` and ``Warned`` have no preceding step that could time out, so any agent may submit them
+at once. A single report is harmless, because an incident needs f+1 agents.
+"""
 
 
 def office_of(author: AuthorId, genesis: Genesis) -> Office | None:
-    """What kind of author ``author`` is; None for a stranger."""
+    """Return the kind of ``author``, or None if the author is unknown."""
     if author == ACTUATOR:
         return Office.ACTUATOR
     if author == PROBE:
@@ -194,12 +196,12 @@ def office_of(author: AuthorId, genesis: Genesis) -> Office | None:
 
 
 def role_of(author: AuthorId, genesis: Genesis) -> Role | None:
-    """The role of an agent; None for anyone else."""
+    """Return the role of an agent, or None if ``author`` is not an agent."""
     return next((member.role for member in genesis.agents if member.id == author), None)
 
 
 def may_sign(operation: Operation, author: AuthorId, genesis: Genesis) -> bool:
-    """Whether ``author`` holds the office that ``operation`` asks for."""
+    """Check whether ``author`` is authorized to sign ``operation``."""
     office = office_of(author, genesis)
     if office is None:
         return False
@@ -207,7 +209,7 @@ def may_sign(operation: Operation, author: AuthorId, genesis: Genesis) -> bool:
 
 
 def duty_of(operation: Operation) -> Duty | None:
-    """What an operator must be trusted with to order it; None for what no operator orders."""
+    """Return the operator role that ``operation`` requires, or None if it is not an operator command."""
     if OFFICE_OF[type(operation)] is not Office.OPERATOR:
         return None
     if isinstance(operation, _ANSWERS):
@@ -216,7 +218,7 @@ def duty_of(operation: Operation) -> Duty | None:
 
 
 def needs_deputy(operation: Operation, author: AuthorId, genesis: Genesis) -> Step | None:
-    """The step that must have elapsed before ``author`` may sign; None when it is its own duty."""
+    """Return the step that must time out before ``author`` may sign, or None if it need not wait."""
     duty = DUTY_OF.get(type(operation))
     if duty is None or role_of(author, genesis) is duty[0]:
         return None

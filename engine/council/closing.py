@@ -1,4 +1,4 @@
-"""How an attempt ends, and with it perhaps the incident: closed, tried again, or handed over."""
+"""State transitions that end an attempt: close the incident, try again or escalate."""
 
 from engine.cluster.genesis import PROBE
 from engine.council.docket import Docket, Ignored
@@ -8,14 +8,14 @@ from engine.council.state import Attempt, Case, Incident, IncidentStatus, ProbeS
 from engine.vocabulary import OutcomeKind, Probed, Recovered
 
 MAX_CLOSED_INCIDENTS = 64
-"""Closed incidents kept in the fold; older ones are in the ledger."""
+"""Number of closed incidents that the state machine keeps. Older ones are only in the ledger."""
 
 UNDER_WAY = frozenset({IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
-"""Something is being done, or may be at any moment: nobody can say yet what came of it."""
+"""Statuses in which an action is running or about to run, so its outcome is still unknown."""
 
 
 def recovered(docket: Docket, operation: Recovered) -> None:
-    """Count one agent's word that its window is back to habit."""
+    """Count an agent's report that its telemetry is back to the baseline."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if docket.author in attempt.recovered:
         raise Ignored("this agent has spoken")
@@ -28,7 +28,7 @@ def recovered(docket: Docket, operation: Recovered) -> None:
 
 
 def try_to_close(docket: Docket, incident: Incident) -> None:
-    """Close the incident if q − f agents and the SLO probe say that it is over."""
+    """Close the incident if quorum − f agents report recovery and the SLO probe agrees."""
     needed = docket.genesis.quorum - docket.genesis.f
     if incident.status in UNDER_WAY or len(incident.attempt.recovered) < needed:
         return
@@ -46,7 +46,7 @@ def try_to_close(docket: Docket, incident: Incident) -> None:
 
 
 def probe_agrees(docket: Docket) -> bool:
-    """Whether the SLO probe is green for its hold time, where there is a probe."""
+    """Check whether the SLO probe has been green for its hold time. True if there is no probe."""
     if not docket.genesis.probe:
         return True
     objective = docket.manifest.objective
@@ -55,10 +55,10 @@ def probe_agrees(docket: Docket) -> bool:
 
 
 def probed(docket: Docket, operation: Probed) -> None:
-    """Take the SLO probe's word; it may be the last thing that an incident waited for."""
+    """Record a probe result, and close any incident that was waiting only for it."""
     if operation.subject not in {it.subject for it in docket.manifest.promises}:
         raise Ignored("a subject that the manifest does not know")
-    # What watchers say from outside stands beside the probe's word, and closes nothing.
+    # Results from external monitors are stored separately and do not close incidents.
     own = docket.author == PROBE
     place = operation.subject if own else f"{operation.subject} {docket.author}"
     last = docket.probes.get(place)
@@ -70,7 +70,7 @@ def probed(docket: Docket, operation: Probed) -> None:
 
 
 def next_attempt(docket: Docket, incident: Incident, why: str) -> None:
-    """Try anew, or hand over to people when the last attempt has failed."""
+    """Start another attempt, or escalate the incident if the attempt limit is reached."""
     case = docket.cases.get(incident.key)
     tried = incident.attempt.number - (case.renewed if case is not None else 0)
     if tried >= docket.rules.limits.attempts:
@@ -80,20 +80,20 @@ def next_attempt(docket: Docket, incident: Incident, why: str) -> None:
 
 
 def begin_attempt(docket: Docket, incident: Incident, why: str) -> None:
-    """Begin the next attempt."""
+    """Start the next attempt without checking the attempt limit."""
     incident.attempts.append(Attempt(incident.attempt.number + 1))
     incident.move(IncidentStatus.OPEN)
     docket.tell("attempt", incident.key, note=why)
 
 
 def hand_over(docket: Docket, incident: Incident, why: str) -> None:
-    """The swarm may not, or cannot, do more: people must act."""
+    """Escalate the incident to operators, because the swarm cannot or may not do more."""
     incident.move(IncidentStatus.HANDED_OVER)
     docket.tell("handed over", incident.key, note=why)
 
 
 def only_observe(docket: Docket, incident: Incident) -> None:
-    """The council would carry the chosen plan out, and may not: people see what it would do."""
+    """Mark the incident as observe-only: the chosen plan is shown, but the policy forbids running it."""
     if docket.law.fold == 1:
         hand_over(docket, incident, "policy is observe")
         return
@@ -102,7 +102,7 @@ def only_observe(docket: Docket, incident: Incident) -> None:
 
 
 def close(docket: Docket, incident: Incident, status: IncidentStatus) -> None:
-    """End the incident; the oldest closed ones are forgotten."""
+    """Close the incident, record its signature, and evict the oldest closed incidents."""
     incident.move(status)
     incident.closed_at = docket.sequence_number
     docket.closed += 1

@@ -1,4 +1,4 @@
-"""What operators order beside their word on a plan: freeze, take over, note."""
+"""State transitions for the operator commands freeze, unfreeze, take over and note."""
 
 from engine.council.docket import Docket, Ignored
 from engine.council.state import IncidentStatus
@@ -12,14 +12,14 @@ from engine.vocabulary import (
 )
 
 MAX_COMMANDS_PER_OPERATOR = 1024
-"""Command ids remembered: what an operator's client may still be sending again."""
+"""Number of command IDs kept per operator, enough to cover any that a client may still retry."""
 
 
 def once(docket: Docket, command: CommandId) -> None:
-    """Take each command once, under the id that its operator gave it.
+    """Record the command's ID, and raise ``Ignored`` if the operator has used it before.
 
-    The first one ordered wins even when it is then ignored, because the incident has moved on: the
-    operator judges anew and orders under a new id.
+    An ID is used up even if its command is then ignored because the incident has changed. The
+    operator must review the incident and submit again with a new ID.
     """
     known = docket.commands.setdefault(docket.author, {})
     if command in known:
@@ -30,23 +30,23 @@ def once(docket: Docket, command: CommandId) -> None:
 
 
 def frozen(docket: Docket, _: Frozen) -> None:
-    """Stop deciding; what is certified already is stopped by the actuator itself."""
+    """Stop deciding on plans. The actuator itself stops plans that are already certified."""
     docket.frozen = True
 
 
 def thawed(docket: Docket, _: Thawed) -> None:
-    """Go on; what was carried meanwhile is decided now."""
+    """End the freeze, and decide on the plans that passed their vote in the meantime."""
     docket.frozen = False
     for incident in docket.open_incidents:
         try_to_decide(docket, incident)
 
 
 def taken_over(docket: Docket, operation: TakenOver) -> None:
-    """Leave the incident to the operator; the swarm only watches."""
+    """Give the operator control of the incident. The swarm only monitors it from now on."""
     docket.seen(operation.incident, operation.version).move(IncidentStatus.TAKEN_OVER)
 
 
 def noted(docket: Docket, operation: Noted) -> None:
-    """Keep the remark in the log, where it is; nothing follows from it."""
+    """Check that the note's incident exists. The note stays in the log and changes no state."""
     if operation.incident not in docket.incidents:
         raise Ignored("no such incident")

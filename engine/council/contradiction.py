@@ -1,7 +1,7 @@
-"""What no honest agent says twice in two ways, as proof that anyone can check (pure).
+"""Detection of an agent that assesses one proposal in two different ways. No I/O.
 
-The core of consensus knows nothing of proposals; ``contradiction`` is the predicate that the council
-hands to it, and it decides with the two signed submissions alone.
+The consensus core knows nothing about proposals. The state machine gives it ``contradiction`` as a
+predicate that needs only the two signed submissions, so the proof is publicly verifiable.
 """
 
 from collections.abc import Mapping, Sequence
@@ -10,11 +10,11 @@ from engine.vocabulary import AgentId, Assessed, Convicted, Submission
 
 DOUBLE_ASSESSMENT = "double-assessment"
 MOST_REMEMBERED = 256
-"""Newest submissions with assessments kept by agent: some fifty incidents' worth."""
+"""Number of submissions with assessments that are kept per agent: enough for about fifty incidents."""
 
 
 def contradiction(first: Submission, second: Submission) -> str:
-    """The kind of lie that one author's two submissions prove; empty when they prove none."""
+    """Return the kind of contradiction between one author's two submissions, or an empty string."""
     if first.author != second.author:
         return ""
     for one in _assessments(first):
@@ -29,26 +29,25 @@ def _assessments(submission: Submission) -> list[Assessed]:
 
 
 class Memory:
-    """The newest signed assessments of each agent, to hold against it what it says later."""
+    """Each agent's most recent signed assessments, kept for comparison with later ones."""
 
     def __init__(self) -> None:
-        """Begin with nothing heard."""
         self._heard: dict[AgentId, dict[bytes, Submission]] = {}
 
     def kept(self) -> dict[AgentId, tuple[bytes, ...]]:
-        """The signed submissions that are held against each agent, oldest first."""
+        """Return the stored signed submissions of each agent, oldest first."""
         return {agent: tuple(self._heard[agent]) for agent in sorted(self._heard)}
 
     def resume(self, kept: Mapping[AgentId, Sequence[tuple[Submission, bytes]]]) -> None:
-        """Go on with what was held against each agent."""
+        """Restore the stored submissions of each agent."""
         self._heard = {agent: {it[1]: it[0] for it in heard} for agent, heard in kept.items()}
 
     def forget(self, agent: AgentId) -> None:
-        """Hold nothing against an agent that has another key from now on."""
+        """Discard the submissions of an agent whose key was replaced."""
         self._heard.pop(agent, None)
 
     def hear(self, submission: Submission, signed: bytes) -> Convicted | None:
-        """The proof that ``submission`` makes with an earlier one of its author, or in itself."""
+        """Store ``submission``, or return evidence if it contradicts itself or an earlier one by its author."""
         if not _assessments(submission):
             return None
         agent = AgentId(submission.author)

@@ -1,8 +1,8 @@
-"""Convictions: proof against an agent takes its voice away, and changes no threshold.
+"""Quarantine of Byzantine agents: their votes no longer count, and all thresholds stay the same.
 
-What a convicted agent said before stands: at most f agents are ever convicted, and every count
-tolerates f liars. More proofs than f mean that the model itself is violated: the replicas halt at
-that entry, and people must look.
+Earlier operations of a quarantined agent remain valid, because at most f agents are quarantined and
+every threshold tolerates f. Evidence against more than f agents violates the fault model: the
+replicas halt at that entry, and an operator must investigate.
 """
 
 from engine.council.docket import Docket, Ignored
@@ -11,7 +11,7 @@ from engine.vocabulary import AgentId, Convicted
 
 
 def convicted(docket: Docket, operation: Convicted) -> None:
-    """Convict an agent of whom two messages prove that it lied."""
+    """Verify the evidence in the operation and quarantine the culprit."""
     if operation.culprit not in docket.genesis.agent_keys():
         raise Ignored("no such agent")
     if operation.culprit in docket.proven:
@@ -22,7 +22,7 @@ def convicted(docket: Docket, operation: Convicted) -> None:
 
 
 def convict(docket: Docket, culprit: AgentId, why: str) -> None:
-    """Convict an agent whose two answers both stand, signed, in the log."""
+    """Quarantine an agent whose two contradicting signed operations are both in the log."""
     if culprit not in docket.proven:
         docket.tell("convicted", note=f"{culprit}: {why}")
         _silence(docket, culprit)
@@ -35,5 +35,5 @@ def _silence(docket: Docket, culprit: AgentId) -> None:
         return
     docket.convicted.add(culprit)
     for incident in docket.open_incidents:
-        # One voice fewer may be what makes a threshold unreachable.
+        # With one voter fewer, a threshold may have become unreachable.
         try_to_decide(docket, incident)

@@ -1,9 +1,8 @@
-"""What the council has in hand: the state that operations are counted into, and how it is asked.
+"""The state of the replicated state machine, with queries and lookups.
 
-The stages of an incident (``seeing``, ``planning``, ``deciding``, ``acting``, ``closing``,
-``elapsing``, ``commanding``, ``convicting``) are modules of plain functions over a ``Docket``. A
-function first checks everything, raising ``Ignored``, and only then changes anything: of an ignored
-operation nothing stays in the state, but for the id of an operator's command.
+Each stage of an incident is a module of plain functions over a ``Docket``. Such a function first
+validates everything, raising ``Ignored`` on failure, and only then changes the state. An ignored
+operation therefore leaves no trace, except for the ID of an operator's command.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -45,20 +44,19 @@ from engine.vocabulary import (
 )
 
 Convict = Callable[[Convicted, Sequence[Genesis]], bool]
-"""Whether the two messages really convict the culprit, by the constitutions of all epochs so far:
-consensus's own evidence check."""
+"""Consensus's check of the evidence in a ``Convicted`` operation, given all epoch configurations."""
 
 
 class Ignored(Exception):
-    """The operation does not count; the message says why. No error: the log may hold such."""
+    """The operation has no effect, for the reason in the message. Such operations are normal in the log."""
 
 
 class Contradicted(Ignored):
-    """Ignored, and proof against its author, who signed two different answers to one question."""
+    """The operation is ignored, and proves that its author signed two conflicting votes."""
 
 
 class Docket:
-    """The state of everything that the council has in hand."""
+    """All state that the state machine derives from the log."""
 
     def __init__(
         self,
@@ -69,72 +67,71 @@ class Docket:
         convict: Convict,
         period: int | None = None,
     ) -> None:
-        """Begin at genesis, with the rules and the manifest that it pins.
+        """Start at the genesis, with the policy rules and the manifest that it pins.
 
-        ``period`` is consensus's between checkpoints, where it is not the usual one.
+        ``period`` overrides the default checkpoint period.
         """
         self.cluster = genesis.cluster
-        """The id of the cluster, the same in all epochs."""
+        """The cluster ID, which is the same in all epochs."""
         self.constitutions: list[Genesis] = [genesis]
-        """The genesis and the charter of every epoch since."""
+        """The genesis and all later epoch configurations, in order."""
         self.changes = Changes(genesis, verifier, period or period_of(genesis))
         self.founding = founding_law(genesis, rules, manifest)
         self.law = self.founding
-        """What counts in the present epoch."""
+        """The effective policy of the current epoch."""
         self.verifier = verifier
         self.convict = convict
         self.sequence_number = 0
-        """Of the batch that is being applied, or was applied last."""
+        """The sequence number of the batch that is being applied or was applied last."""
         self.frozen = False
         self.incidents: dict[IncidentKey, Incident] = {}
         self.closed = 0
-        """Incidents closed so far, also those no longer kept."""
+        """Total number of closed incidents, including evicted ones."""
         self.opened = 0
-        """Incidents claimed so far; the running number of the newest."""
+        """Total number of reported incidents, which is also the number of the newest one."""
         self.probes: dict[str, ProbeState] = {}
         self.warnings: dict[IncidentKey, dict[AuthorId, Warned]] = {}
-        """Forecasts about open incidents, and about those that may come next."""
+        """Forecasts for open incidents and for those that may open next, by incident and agent."""
         self.convicted: set[AgentId] = set()
         self.excess: set[AgentId] = set()
-        """Proven liars beyond f, whose voices are not taken: the model is violated, and the
-        replicas halt."""
+        """Proven Byzantine agents beyond the first f. If there are any, the replicas halt."""
         self.commands: dict[AuthorId, dict[CommandId, None]] = {}
-        """Each operator's newest command ids, oldest first."""
+        """Each operator's most recent command IDs, oldest first."""
         self.sums: dict[AgentId, Summed] = {}
-        """By agent, its newest digest of this state."""
+        """Each agent's newest digest of this state."""
         self.planned: dict[ServiceName, Timed] = {}
-        """By service, what people work on."""
+        """The active maintenance windows, by service."""
         self.memory: list[Remembered] = []
         """Signatures of closed incidents, oldest first."""
         self.records: dict[str, Record] = {}
-        """By service and repair, how often it helped."""
+        """Success and failure counts, by service and action."""
         self.cases: dict[IncidentKey, Case] = {}
-        """From format 3 on, what is kept beside incidents."""
+        """Additional state for each incident, in format 3 and later."""
         self.lives: dict[ServiceName, list[Altered]] = {}
-        """From format 3 on, what became of each service's runs, the newest last."""
+        """Each service's recent lifecycle events, newest last, in format 3 and later."""
         self.altering: dict[Altered, set[AuthorId]] = {}
-        """What too few have said of that yet, oldest first."""
+        """Lifecycle events that too few agents have reported so far, oldest first."""
         self.author = AuthorId("")
-        """Whose operation is being counted."""
+        """The author of the operation that is being applied."""
         self.signed = b""
-        """The encoded ``Signed`` submission that it came in."""
+        """The encoded ``Signed`` submission that contains the operation being applied."""
         self._happenings: list[Happening] = []
 
-    # --- questions ------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def rules(self) -> Rules:
-        """The policy in force."""
+        """The policy rules in effect."""
         return self.law.rules
 
     @property
     def manifest(self) -> Manifest:
-        """The fleet in force."""
+        """The fleet manifest in effect."""
         return self.law.fleet
 
     @property
     def genesis(self) -> Genesis:
-        """The constitution of the present epoch: the genesis, or the newest charter."""
+        """The configuration of the current epoch, which is the genesis in epoch 0."""
         return self.constitutions[-1]
 
     @property
@@ -144,13 +141,14 @@ class Docket:
 
     @property
     def proven(self) -> frozenset[AgentId]:
-        """Everyone whom the log proves to have lied."""
+        """All agents that the log proves to be Byzantine."""
         return frozenset(self.convicted | self.excess)
 
     def mode(self, plan: Plan) -> Policy:
-        """How much the swarm may do alone with ``plan`` now.
+        """Return the automation mode that applies to ``plan`` now.
 
-        Where trust is earned, a repair that has never helped at a service asks a person first.
+        If the fleet grants autonomy service by service, an action that has never fixed that service
+        needs approval.
         """
         mode = self.law.mode(plan)
         if mode is not Policy.AUTO or not self.manifest.earns_trust:
@@ -158,11 +156,11 @@ class Docket:
         return mode if has_earned_trust(plan, self.records) else Policy.ASK
 
     def next_key(self, subject: str) -> IncidentKey:
-        """The key that a new incident about ``subject`` would have."""
+        """Return the key that the next incident would get if it is about ``subject``."""
         return IncidentKey(f"{self.manifest.name}/{subject}#{self.opened + 1}")
 
     def digest(self) -> Digest:
-        """A digest of the whole state: equal in all agents that applied the same log."""
+        """Return a digest of the whole state. It is equal in all agents that applied the same log."""
         later = (self.cases, self.lives, self.altering) if self.law.fold > 2 else ()
         return digest_of(
             "council",
@@ -189,44 +187,44 @@ class Docket:
         )
 
     def worked_on(self, incident: Incident) -> ServiceName | None:
-        """The service with planned work that ``incident`` is about, or is put down to."""
+        """Return the incident's subject or top suspect if it is in a maintenance window, or else None."""
         about = [ServiceName(incident.subject)]
         if incident.last_diagnosis is not None:
             about += [it.service for it in incident.last_diagnosis.hypotheses[:1]]
         return next((name for name in about if name in self.planned), None)
 
     def says_enough(self, voices: Iterable[AuthorId]) -> bool:
-        """Whether f+1 agents at different places say so: at least one of them is honest."""
+        """Check whether ``voices`` has f+1 agents on different nodes, so that at least one is honest."""
         return are_enough(voices, self.genesis)
 
     def case(self, incident: Incident) -> Case:
-        """What is kept beside ``incident``, to be changed."""
+        """Return the additional state of ``incident`` for modification, creating it if needed."""
         return self.cases.setdefault(incident.key, Case())
 
-    # --- lookups that an operation depends on ---------------------------------------------------
+    # --- lookups that raise Ignored on failure ----------------------------------------------------
 
     def incident(self, key: IncidentKey) -> Incident:
-        """The open incident ``key``."""
+        """Return the open incident ``key``."""
         incident = self.incidents.get(key)
         if incident is None or incident.status.is_closed:
             raise Ignored("no such open incident")
         return incident
 
     def seen(self, key: IncidentKey, version: int) -> Incident:
-        """The incident, if it is still what the operator saw."""
+        """Return the open incident ``key`` if it is still at the ``version`` that the operator saw."""
         incident = self.incident(key)
         if incident.version != version:
             raise Ignored(f"the incident is at version {incident.version}, not {version}")
         return incident
 
     def current(self, key: IncidentKey, attempt: int) -> tuple[Incident, Attempt]:
-        """The incident and its attempt, if that is the one under way."""
+        """Return the open incident ``key`` and its current attempt, which must have the number ``attempt``."""
         incident = self.incident(key)
         if incident.attempt.number != attempt:
             raise Ignored("not about the attempt under way")
         return incident, incident.attempt
 
-    # --- what follows ---------------------------------------------------------------------------
+    # --- events -----------------------------------------------------------------------------------
 
     def tell(
         self,
@@ -235,12 +233,12 @@ class Docket:
         operation: Operation | None = None,
         note: str = "",
     ) -> None:
-        """Tell of one thing that the operation under count was, or led to."""
+        """Emit an event for the operation that is being applied or for one of its consequences."""
         self._happenings.append(
             Happening(self.sequence_number, kind, self.author, key, operation, note)
         )
 
     def told(self) -> list[Happening]:
-        """What was told since the last call."""
+        """Return and clear the events emitted since the last call."""
         happenings, self._happenings = self._happenings, []
         return happenings

@@ -1,4 +1,4 @@
-"""Time, as the log has it: f+1 agents say that a step has had its time."""
+"""Step timeouts without a clock: a step times out when f+1 agents report that its time has elapsed."""
 
 from engine.council.closing import close, hand_over, next_attempt
 from engine.council.docket import Docket, Ignored
@@ -18,12 +18,15 @@ AWAITED_IN: dict[Step, frozenset[IncidentStatus]] = {
     Step.UNDO: frozenset({IncidentStatus.UNDOING}),
     Step.RECOVER: frozenset({IncidentStatus.ACTED}),
 }
-"""Where each step is awaited. Only there does a voice count, so that one that was raised about an
-earlier status, and ordered late, cannot cut a later one short."""
+"""The incident statuses in which each step can time out.
+
+A timeout report counts only in these, so that a delayed report about an earlier status cannot cut a
+later step short.
+"""
 
 
 def elapsed(docket: Docket, operation: Elapsed) -> None:
-    """Count one agent's clock; the (f+1)-th ends the step."""
+    """Count an agent's timeout report. With f+1 reports, the step times out."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     voices = attempt.elapsed.get(operation.step, set())
     if docket.author in voices:
@@ -43,7 +46,7 @@ def _time_is_up(docket: Docket, incident: Incident, step: Step) -> None:
         case Step.CORROBORATE:
             close(docket, incident, IncidentStatus.UNFOUNDED)
         case Step.DIAGNOSE | Step.PROPOSE:
-            pass  # From now on deputies may take it: see ``planning.require_duty``.
+            pass  # Agents of other roles may now take over: see ``engine.council.planning.require_duty``.
         case Step.PLAN:
             next_attempt(docket, incident, "nobody has a plan")
         case Step.ASSESS:

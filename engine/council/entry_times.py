@@ -17,7 +17,7 @@ from engine.consensus.clients import submission_in
 from engine.vocabulary import MAX_ITEMS, Entry, EntryTime, EntryTimes, ProbeSummary, Summed
 
 HORIZON = 256
-"""Entries within which a time must follow the entry that it dates. Agents send it within a second."""
+"""Maximum distance, in entries, between an entry and a report of its time. Agents report within a second."""
 MAX_UNIX_MS = 1 << 45
 """In the year 3084. A larger time or step could not be printed as a date."""
 RECEIPT_NOTE = (
@@ -26,7 +26,7 @@ RECEIPT_NOTE = (
     "or had a wrong clock"
 )
 BOOKKEEPING = (EntryTimes, ProbeSummary, Summed)
-"""An entry that holds nothing else is not dated; otherwise times would beget times for ever."""
+"""An entry with only these operations gets no time reports, or reports would trigger reports forever."""
 _TAG = str(EntryTimes.__struct_config__.tag).encode()
 
 T = TypeVar("T")
@@ -47,7 +47,7 @@ Reports = dict[int, dict[str, EntryTime]]
 
 
 def collect(reports: Reports, entry: Entry, genesis: Genesis) -> list[int]:
-    """Add the times in ``entry`` to ``reports``, and return the entries that gained one, in order."""
+    """Add the time reports in ``entry`` to ``reports``. Return the sorted numbers of the entries they date."""
     gained = set[int]()
     number = entry.sequence_number
     for agent, time in _times_in(entry, genesis):
@@ -95,9 +95,9 @@ def dated(
 ) -> Iterator[tuple[Entry, Timestamp, T]]:
     """Yield consecutive entries with their times, reading ``HORIZON`` entries ahead.
 
-    ``stored`` has each entry with its time of receipt and a value that is passed through. An
-    entry without an agreed time keeps its time of receipt, unless it is only bookkeeping and
-    follows a dated one.
+    ``stored`` has each entry with its time of receipt and a value that is passed through. An entry
+    without an agreed time uses its time of receipt. A bookkeeping entry that follows a dated entry
+    uses that entry's time instead.
     """
     reports: Reports = {}
     waiting: deque[tuple[Entry, int, T]] = deque()

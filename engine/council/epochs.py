@@ -1,8 +1,8 @@
-"""From one epoch to the next: whose keys and which policy count, and how what is under way goes on.
+"""Epoch changes in the state machine, and their effect on open incidents.
 
-The rule for changes and boundaries is ``engine.cluster.charter``'s, the same one by which replicas and
-verifiers change keys; the council only keeps itself in step, clears what was held against agents
-that are no more, and goes on by the new policy.
+``engine.cluster.charter`` validates changes and sets the epoch boundary, by the same rule that
+replicas and verifiers use. The state machine follows that rule, clears the records of replaced
+agents and switches to the new policy.
 """
 
 from collections.abc import Sequence
@@ -44,7 +44,7 @@ from engine.vocabulary import (
 
 
 def changed(docket: Docket, operation: Change, epoch: int) -> None:
-    """Count an operator's order for a new key or policy; it has effect when the epoch ends."""
+    """Record a configuration change, which takes effect when the epoch ends."""
     objection = docket.changes.order(docket.sequence_number, docket.author, epoch, operation)
     if objection:
         raise Ignored(objection)
@@ -75,14 +75,14 @@ def _subject_of(change: Change) -> str:
 
 
 def begin(docket: Docket, charter: Charter) -> None:
-    """Begin the epoch of ``charter``."""
+    """Start the epoch of ``charter``, and restart the attempts that the change invalidates."""
     old, keys = docket.genesis.agent_keys(), charter.agent_keys()
     successors = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = difference_in_words(charter, docket.genesis, docket.founding.rules)
     before, docket.law = docket.law, law_of(charter, docket.founding)
     docket.constitutions.append(charter)
     docket.changes = docket.changes.following(charter)
-    # The lie was its predecessor's: whoever holds the new key has signed nothing yet.
+    # The evidence was against the old key. The new key has not signed anything yet.
     docket.convicted -= set(successors)
     docket.author = AuthorId("")
     docket.tell("epoch", note=f"epoch {charter.epoch}: {words}")
@@ -90,13 +90,13 @@ def begin(docket: Docket, charter: Charter) -> None:
     for incident in docket.open_incidents:
         for proposal in incident.attempt.proposals.values():
             for agent in successors:
-                # Its successor is somebody else, and may judge otherwise.
+                # The successor is a different process and may assess the plan differently.
                 proposal.assessments.pop(AuthorId(agent), None)
         if incident.status is IncidentStatus.DECIDED:
-            # What was to be signed names the old epoch, in which nobody signs any more.
+            # The certificate body is for the old epoch, in which no agent signs any more.
             next_attempt(docket, incident, "a new epoch began before it was certified")
         elif incident.status in BEFORE_COUNCIL and _judged_by(docket.law) != _judged_by(before):
-            # Whether it may be done, and until when, was answered by rules that count no more.
+            # The plan's mode and lifetime were determined by a policy that no longer applies.
             next_attempt(docket, incident, "another policy counts for its plan")
         elif incident.status is IncidentStatus.OBSERVED and _may_more(docket, incident):
             next_attempt(docket, incident, "the swarm may do more than observe")
@@ -108,7 +108,7 @@ def begin(docket: Docket, charter: Charter) -> None:
 
 
 def _forget_voices(docket: Docket, successors: Sequence[AgentId]) -> None:
-    """Let nobody answer for what another has seen under his name."""
+    """Remove the reports that replaced agents made, so that their successors do not inherit them."""
     for case in docket.cases.values():
         heard = (case.sources, case.joined, case.eased, case.outdated)
         for voices in [who for part in heard for who in part.values()]:
@@ -118,18 +118,18 @@ def _forget_voices(docket: Docket, successors: Sequence[AgentId]) -> None:
 
 
 def _may_more(docket: Docket, incident: Incident) -> bool:
-    """Whether what was only observed may be done, or asked about, by now."""
+    """Check whether the plan of an observe-only incident may now run or be submitted for approval."""
     live = incident.attempt.live
     return live is not None and docket.mode(live.plan) is not Policy.OBSERVE
 
 
 def _judged_by(law: Law) -> tuple[Automation, Spans, Catalogue, Manifest]:
-    """What of the law says whether a plan may be carried out, and how long it may live."""
+    """Return the parts of the policy that determine whether a plan may run and how long it is valid."""
     return law.rules.automation, law.rules.spans, law.catalogue, law.fleet
 
 
 def _part_with(docket: Docket, before: Manifest) -> None:
-    """Leave incidents about services that are no longer the fleet's to people."""
+    """Escalate the open incidents of services that were removed from the fleet."""
     gone = {spec.name for spec in before.service} - {spec.name for spec in docket.manifest.service}
     for incident in docket.open_incidents:
         if incident.subject in gone and incident.status.is_automatic:

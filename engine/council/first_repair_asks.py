@@ -1,4 +1,4 @@
-"""Where trust is earned, the first repair of each kind at each service asks a person (pure)."""
+"""Earned autonomy: an action needs approval until it has fixed that service once. No I/O."""
 
 from collections.abc import Mapping
 
@@ -8,6 +8,6 @@ from engine.vocabulary import Plan
 
 
 def has_earned_trust(plan: Plan, records: Mapping[str, Record]) -> bool:
-    """Whether each of its repairs has helped at that very service before."""
+    """Check whether each action in ``plan`` has fixed its target service before."""
     found = (records.get(record_key(it.service, tag_of(it))) for it in plan.actions)
     return all(it is not None and it.helped for it in found)

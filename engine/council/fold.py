@@ -1,8 +1,8 @@
-"""The council's fold: what each ordered operation means (pure, deterministic, no clock).
+"""The incident state machine, which applies ordered operations. Deterministic, with no clock or I/O.
 
-Every agent, the engine and the offline verifier run this same fold over the same log. An operation
-counts or is ignored; what follows from it (an incident is opened, a plan is decided, a certificate
-is complete, an attempt is over) is told as further happenings.
+Every agent, the engine and the offline verifier apply the same log with this code. An operation is
+either applied or ignored. Its consequences are emitted as further events, such as an opened
+incident, a decided plan, a complete certificate or a finished attempt.
 """
 
 from collections.abc import Sequence
@@ -107,7 +107,7 @@ Command = (
     | Paused
     | Resumed
 )
-"""What people order that counts at once."""
+"""The operator commands that take effect immediately rather than in the next epoch."""
 
 
 def _convict_nobody(_: Convicted, _constitutions: Sequence[Genesis]) -> bool:
@@ -115,7 +115,7 @@ def _convict_nobody(_: Convicted, _constitutions: Sequence[Genesis]) -> bool:
 
 
 class Council(Docket):
-    """The state of everything that the council has in hand, and the law that moves it."""
+    """The replicated state machine: validates each ordered operation and applies it to the state."""
 
     def __init__(
         self,
@@ -126,17 +126,17 @@ class Council(Docket):
         convict: Convict = _convict_nobody,
         period: int | None = None,
     ) -> None:
-        """Begin at genesis, with the rules and the manifest that it pins.
+        """Start at the genesis, with the policy rules and the manifest that it pins.
 
-        ``period`` is consensus's between checkpoints, where it is not the usual one.
+        ``period`` overrides the default checkpoint period.
         """
         super().__init__(genesis, rules, manifest, verifier, convict, period)
 
     def apply(self, sequence_number: int, submission: Submission, signed: bytes) -> list[Happening]:
-        """Apply one ordered submission, whose signature consensus has checked.
+        """Apply one ordered submission, already verified by consensus, and return the resulting events.
 
-        ``signed`` is its encoded ``Signed`` form, kept where it serves as proof to the actuator.
-        Whatever the submission holds, nothing is raised: the log may hold anything.
+        ``signed`` is its encoded ``Signed`` form, which is kept if the actuator needs it as proof.
+        Invalid operations are ignored and never raise, because the log may contain anything.
         """
         self.sequence_number = sequence_number
         self.author, self.signed = submission.author, signed
@@ -146,7 +146,7 @@ class Council(Docket):
         return happenings
 
     def begin(self, charter: Charter) -> list[Happening]:
-        """Let the epoch of ``charter`` begin: the entry before its first was applied."""
+        """Start the epoch of ``charter``. The previous epoch's last entry must already be applied."""
         epochs.begin(self, charter)
         return self.told()
 
@@ -165,7 +165,7 @@ class Council(Docket):
         return [*self.told(), *consequences]
 
     def _require_standing(self, operation: Operation, submission: Submission) -> None:
-        """Ignore what is not of this cluster, not its author's to say, or too large."""
+        """Raise ``Ignored`` for an operation that is for another cluster or epoch, unauthorized or too large."""
         genesis = self.genesis
         if (submission.cluster, submission.epoch) != (self.cluster, genesis.epoch):
             raise Ignored("of another cluster or epoch")
@@ -245,7 +245,7 @@ class Council(Docket):
             case ProbeSummary():
                 observations.check_probe_summary(self, operation)
             case Told():
-                pass  # It decides nothing, and stands in the log.
+                pass  # It is recorded in the log but changes no state.
             case _:
                 commanding.once(self, operation.command)
                 self._obey(operation)

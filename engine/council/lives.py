@@ -1,4 +1,4 @@
-"""What became of each service's runs, and by whom: as f+1 agents, or the hands at its place, read it."""
+"""Service lifecycle events, such as restarts, confirmed by f+1 agents or by the node's executor."""
 
 from engine.cluster.constitution import amendments_of
 from engine.council.authority import Office, office_of
@@ -6,20 +6,20 @@ from engine.council.docket import Docket, Ignored
 from engine.vocabulary import ActedAlone, Alteration, Altered, Doer, ServiceName
 
 MAX_KEPT = 8
-"""Of one service; older ones are in the ledger."""
+"""Number of events kept per service. Older ones are only in the ledger."""
 _ALTERED_BY = {
     "restart-service": Alteration.RESTARTED,
     "roll-back": Alteration.RELEASED,
     "deploy": Alteration.RELEASED,
     "replicas": Alteration.SCALED,
 }
-"""What a repair does to a service's runs; everything else turns a setting."""
+"""The lifecycle event that each action causes. All other actions count as configuration changes."""
 MAX_ALTERING = 64
-"""Said by one agent alone; the oldest is dropped for a new one."""
+"""Maximum number of events that only one agent has reported. Beyond that, its oldest is dropped."""
 
 
 def altered(docket: Docket, operation: Altered) -> None:
-    """Count one more voice; with enough of them it is so."""
+    """Count a report of a lifecycle event, and record the event once it is confirmed."""
     if docket.manifest.spec(operation.service) is None:
         raise Ignored("of a service that is not in the manifest")
     if operation in docket.lives.get(operation.service, ()):
@@ -34,7 +34,9 @@ def altered(docket: Docket, operation: Altered) -> None:
     if not (docket.says_enough(voices) or is_known):
         alone = [it for it, who in docket.altering.items() if who == {docket.author}]
         if len(alone) >= MAX_ALTERING:
-            del docket.altering[alone[0]]  # Its own: nobody can push out what others said.
+            del docket.altering[
+                alone[0]
+            ]  # Evict its own report, so that no agent can evict another's.
         docket.altering[operation] = voices
         return
     docket.altering.pop(operation, None)
@@ -43,7 +45,7 @@ def altered(docket: Docket, operation: Altered) -> None:
 
 
 def acted_alone(docket: Docket, operation: ActedAlone) -> None:
-    """Take the word of hands that were cut off; what they did stands in the log."""
+    """Record an action that a node's executor ran under a permit while it was partitioned."""
     if not is_first_hand(docket, operation.service):
         raise Ignored("a service that is not at the place of these hands")
     permitted = {(it.service, it.repair) for it in docket.manifest.permit}
@@ -64,7 +66,7 @@ def _keep(docket: Docket, altered: Altered) -> None:
 
 
 def is_first_hand(docket: Docket, service: ServiceName) -> bool:
-    """Whether the author of the operation under count has hands at the place of ``service``."""
+    """Check whether the author of the current operation is the executor on the node of ``service``."""
     spec = docket.manifest.spec(service)
     if (
         spec is None

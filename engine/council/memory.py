@@ -1,6 +1,6 @@
-"""What stays of an incident when it is closed: its signature, and how each repair has done (pure).
+"""History of closed incidents: their signatures and the success record of each action. No I/O.
 
-Folded from the log, so every agent remembers the same. No text takes part.
+The history is derived from the log, so it is the same in every agent. It contains no free text.
 """
 
 import re
@@ -23,29 +23,29 @@ _KEY = re.compile(r"[^/\s]+/[^#\s]+#\d+")
 
 
 def signals_of(incident: Incident) -> tuple[tuple[ServiceName, SignalKind], ...]:
-    """What was off when ``incident`` was opened, each service and kind once."""
+    """Return the distinct (service, signal kind) pairs that were anomalous when ``incident`` opened."""
     found = dict.fromkeys((it.signal.service, it.signal.kind) for it in incident.anomalies)
     return tuple(found)[:MAX_SIGNALS]
 
 
 def evidence_of(incident: IncidentKey, suspect: ServiceName, weight_permille: int) -> Evidence:
-    """An earlier incident as evidence against ``suspect``.
+    """Return evidence that cites an earlier incident against ``suspect``.
 
-    It stands where an orchestrator's words do: no agent looks for those in a log.
+    It uses the signal kind of orchestrator events, which agents do not try to find in the logs.
     """
     return Evidence(Signal(suspect, SignalKind.EVENTS), weight_permille, incident)
 
 
 def incident_in(evidence: Evidence) -> str:
-    """The key of the earlier incident that ``evidence`` names; empty where it is none."""
+    """Return the key of the earlier incident that ``evidence`` cites, or an empty string."""
     named = evidence.signal.kind is SignalKind.EVENTS and _KEY.fullmatch(evidence.template)
     return evidence.template if named else ""
 
 
 def signature_of(incident: Incident, at: int, eased: Collection[int] = ()) -> Remembered:
-    """What is remembered of ``incident``, which was closed by entry ``at``.
+    """Return the signature of ``incident``, which was closed at entry ``at``.
 
-    In the attempts ``eased`` the trouble was going before anything was done: they say nothing of a repair.
+    The attempts in ``eased`` are excluded: the service was already recovering before their action ran.
     """
     diagnosis = incident.last_diagnosis
     first = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
@@ -61,7 +61,7 @@ def signature_of(incident: Incident, at: int, eased: Collection[int] = ()) -> Re
 
 
 def _repairs_of(incident: Incident, eased: Collection[int]) -> list[tuple[ServiceName, str, bool]]:
-    """Each repair that was carried out, and whether the incident ended with it."""
+    """Return each executed action with its service and whether it resolved the incident."""
     found = []
     for attempt in incident.attempts:
         plan = attempt.certificate.plan if attempt.certificate is not None else None
@@ -75,7 +75,7 @@ def _repairs_of(incident: Incident, eased: Collection[int]) -> list[tuple[Servic
 
 
 def newest_results(memory: Iterable[Remembered], most: int) -> dict[str, tuple[bool, ...]]:
-    """By service and repair, whether each of the newest ``most`` helped, the oldest first."""
+    """Return, by service and action, whether each of the last ``most`` executions helped, oldest first."""
     found: dict[str, tuple[bool, ...]] = {}
     for it in memory:
         for service, repair, helped in it.repairs:
@@ -91,7 +91,7 @@ def remember(
     records: dict[str, Record],
     eased: Collection[int] = (),
 ) -> None:
-    """Add a closed incident to ``memory``, and what its repairs did to ``records``."""
+    """Add a closed incident to ``memory``, and the results of its actions to ``records``."""
     signature = signature_of(incident, at, eased)
     memory.append(signature)
     del memory[:-MAX_REMEMBERED]

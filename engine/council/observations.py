@@ -17,7 +17,7 @@ def check_entry_times(docket: Docket, operation: EntryTimes) -> None:
 
 
 def check_probe_summary(docket: Docket, operation: ProbeSummary) -> None:
-    """Reject a summary that is not about a closed incident, or whose runs are impossible."""
+    """Reject a summary that is not about a closed incident, or has an impossible series of probes."""
     incident = docket.incidents.get(operation.incident)
     if incident is None or not incident.status.is_closed:
         raise Ignored("no such closed incident")

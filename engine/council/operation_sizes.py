@@ -1,17 +1,17 @@
-"""How large an operation may be: the log is for ever, and every agent keeps it (pure)."""
+"""Size limits and format versions of operations. Every agent stores the log forever. No I/O."""
 
 import msgspec
 
 from engine.vocabulary import MAX_ITEMS, MAX_TEXT, FaultKind, SignalKind, Upgraded, Value
 
 MAX_BYTES = 1 << 16
-"""Longest byte string: the two messages of an evidence are the only long ones."""
+"""Maximum length of a byte string. The only long ones are the two messages of an evidence."""
 MAX_DEPTH = 8
-"""An operation nests five deep: plan, hypothesis, evidence, signal, name."""
+"""Maximum nesting. Real operations have five levels: plan, hypothesis, evidence, signal, name."""
 
 
 def objection_to(value: object, depth: int = 0) -> str:
-    """Why an operation, or a part of it, is too large to be counted; empty when it is not."""
+    """Return why an operation, or a part of one, is too large, or an empty string if it is not."""
     if depth > MAX_DEPTH:
         return f"nests deeper than {MAX_DEPTH}"
     match value:
@@ -28,7 +28,7 @@ def objection_to(value: object, depth: int = 0) -> str:
         case _:
             return ""
     for part in parts:
-        # Numbers and the like have no size.
+        # Numbers and other scalars have no size to check.
         if isinstance(part, (str, bytes, tuple, msgspec.Struct)):
             objection = objection_to(part, depth + 1)
             if objection:
@@ -41,11 +41,11 @@ _SINCE: dict[object, int] = {
     **dict.fromkeys((SignalKind.PROCESSOR, SignalKind.RESTARTS, SignalKind.EVENTS), 2),
     **dict.fromkeys((FaultKind.BACKLOG, FaultKind.FAILED), 3),
 }
-"""By kind that the first format did not have, the one that brought it."""
+"""The format version that introduced each fault or signal kind that format 1 did not have."""
 
 
 def format_of(value: object) -> int:
-    """The oldest format whose agents can read an operation, or a part of it."""
+    """Return the oldest format version that can represent an operation or a part of one."""
     match value:
         case Upgraded():
             return 1
@@ -61,5 +61,5 @@ def format_of(value: object) -> int:
 
 
 def is_later(value: object, fold: int = 1) -> bool:
-    """Whether an operation, or a part of it, is none that agents of format ``fold`` could read."""
+    """Check whether an operation, or a part of one, requires a format newer than ``fold``."""
     return format_of(value) > fold

@@ -1,8 +1,8 @@
-"""The council's values as plain ones and back, in one form for one state (pure).
+"""Deterministic serialization of the state machine's values for snapshots. No I/O.
 
-Unlike ``engine.codec`` this keeps what the fold depends on: the order of dicts, and which object is a
-list, a tuple or a set. Each kind of struct stands once in a table with its fields, so that what another
-release packed, with other fields, is refused instead of misread.
+Unlike ``engine.codec``, it preserves what the state machine depends on: the order of dicts, and
+whether a value is a list, a tuple or a set. A type table lists each struct with its fields, so data
+from a release with different fields is rejected instead of misread.
 """
 
 import sys
@@ -17,23 +17,22 @@ from engine.codec import Malformed
 _TUPLE, _LIST, _SET, _DICT, _DEQUE, _ENUM, _VALUE, _STATE, _NAMED = range(9)
 _PLAIN = frozenset({type(None), bool, int, str, bytes, float})
 _HOME = "engine."
-"""Modules whose classes may stand in a table."""
+"""Only classes from modules with this prefix may appear in the type table."""
 
 
 class Packer:
-    """Packs any number of values with one table of kinds."""
+    """Serializes any number of values with one shared type table."""
 
     def __init__(self) -> None:
-        """Begin with an empty table."""
         self.kinds: dict[str, tuple[str, ...]] = {}
-        """The fields of each struct, by its full name, in the order in which they came up."""
+        """The type table: the fields of each class by its qualified name, in order of first use."""
         self._places: dict[type, int] = {}
 
     def pack(self, value: object) -> object:
-        """``value`` as plain values; the same for equal values, whatever the hash seed.
+        """Convert ``value`` to plain values. Equal values give the same result under any hash seed.
 
         Raises:
-            TypeError: it holds something that no state may hold.
+            TypeError: The value contains a type that the state may not hold.
         """
         kind, pack = type(value), self.pack
         if kind in _PLAIN:
@@ -70,10 +69,10 @@ class Packer:
 
 
 def unpacker_of(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], object]:
-    """A function that gives back what a ``Packer`` with this table of kinds has packed.
+    """Return a function that restores the values that a ``Packer`` with the type table ``kinds`` packed.
 
     Raises:
-        Malformed: this release has no such kind, or it has other fields here.
+        Malformed: This release lacks one of the classes, or its fields differ.
     """
     known = [_kind_called(name, fields) for name, fields in kinds.items()]
 
@@ -114,7 +113,7 @@ def _fields_of(kind: type) -> tuple[str, ...]:
 
 
 def _kind_called(name: str, fields: tuple[str, ...]) -> type:
-    """The class with this name among those that the program has loaded."""
+    """Return the already imported class with this qualified name, after checking its fields."""
     module, _, called = name.partition(":")
     found = getattr(sys.modules.get(module), called, None) if module.startswith(_HOME) else None
     if not isinstance(found, type) or not issubclass(found, msgspec.Struct | Enum | tuple):

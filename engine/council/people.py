@@ -1,4 +1,4 @@
-"""What people say of an incident beside their word on a plan: acknowledged, noted, ended by hand."""
+"""State transitions for acknowledging an incident, commenting on it and closing it manually."""
 
 from engine.council.closing import UNDER_WAY, close
 from engine.council.docket import Docket, Ignored
@@ -7,19 +7,19 @@ from engine.vocabulary import Acknowledged, Ended, Remarked
 
 
 def acknowledged(docket: Docket, operation: Acknowledged) -> None:
-    """Note that a person looks after an incident; a newer word takes the place of an older one."""
+    """Record an acknowledgement of the incident. It replaces any earlier one."""
     incident = docket.incident(operation.incident)
     incident.acknowledged = Timed(docket.author, operation)
 
 
 def remarked(docket: Docket, operation: Remarked) -> None:
-    """Keep the remark in the log, where it is; nothing follows from it."""
+    """Check that the comment's incident exists. The comment stays in the log and changes no state."""
     if operation.incident not in docket.incidents:
         raise Ignored("no such incident")
 
 
 def ended(docket: Docket, operation: Ended) -> None:
-    """End an incident as an operator says, unless an action may be under way."""
+    """Close an incident on an operator's command, unless an action may be in progress."""
     incident = docket.seen(operation.incident, operation.version)
     if incident.status in UNDER_WAY:
         raise Ignored("an action is under way")

@@ -1,4 +1,4 @@
-"""Planned work: services that people work on are watched, not mended, and nobody is paged for them."""
+"""Maintenance windows: their services are still monitored, but trigger no remediation and no pages."""
 
 from engine.council.docket import Docket, Ignored
 from engine.council.state import Timed
@@ -6,11 +6,11 @@ from engine.council.vote_and_approval import try_to_decide
 from engine.vocabulary import Lapsed, Paused, Resumed
 
 MAX_PAUSED = 64
-"""Services that people may work on at once."""
+"""Maximum number of services that can be in a maintenance window at once."""
 
 
 def paused(docket: Docket, operation: Paused) -> None:
-    """Take an operator's announcement; a newer one about a service takes the place of an older."""
+    """Start a maintenance window. It replaces any earlier window for the same service."""
     unknown = [name for name in operation.services if docket.manifest.spec(name) is None]
     if unknown or not operation.services:
         raise Ignored(f"no service of the fleet: {', '.join(unknown) or 'none is named'}")
@@ -21,7 +21,7 @@ def paused(docket: Docket, operation: Paused) -> None:
 
 
 def resumed(docket: Docket, operation: Resumed) -> None:
-    """End planned work before its time."""
+    """End a maintenance window early."""
     found = [name for name in operation.services if name in docket.planned]
     if not found:
         raise Ignored("nothing is paused there")
@@ -31,7 +31,7 @@ def resumed(docket: Docket, operation: Resumed) -> None:
 
 
 def lapsed(docket: Docket, operation: Lapsed) -> None:
-    """Count one agent's clock; with the (f+1)-th an order that ends by itself is over."""
+    """Count an agent's report that a maintenance window or acknowledgement expired. f+1 reports end it."""
     timed = next((it for it in timed_orders(docket) if _is_named(it, operation)), None)
     if timed is None:
         raise Ignored("nothing stands by this order")
@@ -53,13 +53,13 @@ def lapsed(docket: Docket, operation: Lapsed) -> None:
 
 
 def _go_on(docket: Docket) -> None:
-    """Decide what was carried while people worked on it."""
+    """Decide on the plans that passed their vote during the maintenance window."""
     for incident in docket.open_incidents:
         try_to_decide(docket, incident)
 
 
 def timed_orders(docket: Docket) -> list[Timed]:
-    """Everything that stands until its time is over, each order once."""
+    """Return all active acknowledgements and maintenance windows, each command once."""
     found = [incident.acknowledged for incident in docket.open_incidents if incident.acknowledged]
     return [*found, *{id(it): it for it in docket.planned.values()}.values()]
 

@@ -1,4 +1,4 @@
-"""From a diagnosis to a proposal: what can be checked is checked here, not voted on."""
+"""State transitions for diagnoses and proposals. Objective checks happen here, before any vote."""
 
 from collections import Counter
 
@@ -16,12 +16,12 @@ _UNDONE = frozenset(
     {IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL, IncidentStatus.DECIDED}
 )
 MAX_RENEWED = 16
-"""Plans of one incident that may lapse so; what ends more often than that is for people."""
+"""Maximum number of outdated plans per incident that are replaced without using up an attempt."""
 _PLANNABLE = _DIAGNOSABLE | {IncidentStatus.PROPOSED}
 
 
 def diagnosed(docket: Docket, operation: Diagnosed) -> None:
-    """Take a ranking of hypotheses."""
+    """Record an agent's ranked hypotheses."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status not in _DIAGNOSABLE:
         raise Ignored(f"the incident is {incident.status}")
@@ -36,7 +36,7 @@ def diagnosed(docket: Docket, operation: Diagnosed) -> None:
 
 
 def proposed(docket: Docket, operation: Proposed) -> None:
-    """Put a plan to the council, if nothing that can be checked speaks against it."""
+    """Validate a proposed plan and put it to the vote."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status not in _PLANNABLE:
         raise Ignored(f"the incident is {incident.status}")
@@ -58,7 +58,7 @@ def proposed(docket: Docket, operation: Proposed) -> None:
 
 
 def outdated(docket: Docket, operation: Outdated) -> None:
-    """Count one agent that sees a plan out of date; with f+1 of them a new plan is made at once."""
+    """Count an agent's report that a plan is outdated. With f+1 reports, a new attempt starts at once."""
     incident = docket.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None or proposal.refused or incident.status not in _UNDONE:
@@ -76,7 +76,7 @@ def outdated(docket: Docket, operation: Outdated) -> None:
     proposal.refused = True
     case.outdated.clear()
     if any(not other.refused for other in incident.attempt.proposals.values()):
-        return  # Another plan of this attempt may still be carried.
+        return  # Another plan of this attempt may still pass.
     why = "the plan is out of date"
     if case.renewed >= MAX_RENEWED:
         next_attempt(docket, incident, why)
@@ -86,14 +86,14 @@ def outdated(docket: Docket, operation: Outdated) -> None:
 
 
 def require_duty(docket: Docket, operation: Diagnosed | Proposed, attempt: Attempt) -> None:
-    """Leave another role's step to that role until f+1 agents say that it has had its time."""
+    """Reject an operation that belongs to another role, unless f+1 agents reported that step timed out."""
     step = authority.needs_deputy(operation, docket.author, docket.genesis)
     if step is not None and not docket.says_enough(attempt.elapsed.get(step, ())):
         raise Ignored("another role's duty, and its time is not over")
 
 
 def require_new(docket: Docket, incident: Incident, plan: Plan) -> None:
-    """Refuse to try the same action on the same run more often than policy allows."""
+    """Reject a plan that repeats an action on the same process instance more often than the policy allows."""
     wanted = Counter(action_digest(action) for action in plan.actions)
     for digest, times in wanted.items():
         if incident.tried.get(digest, 0) + times > docket.rules.limits.repeats:
@@ -101,5 +101,5 @@ def require_new(docket: Docket, incident: Incident, plan: Plan) -> None:
 
 
 def action_digest(action: Repair) -> Digest:
-    """The identity of an action together with its precondition: which run it acts on."""
+    """Return the digest of an action, including the process instance that it targets."""
     return digest_of("action", encode(action))

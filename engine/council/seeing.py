@@ -1,4 +1,4 @@
-"""The beginning of an incident: somebody claims it, f+1 agents see it; and forecasts of one."""
+"""State transitions that open an incident (one agent reports it, f+1 confirm it), and forecasts."""
 
 from collections.abc import Sequence
 
@@ -7,14 +7,14 @@ from engine.council.state import Attempt, Incident, IncidentStatus
 from engine.vocabulary import Corroborated, IncidentKey, Opened, Warned
 
 MAX_OPEN_INCIDENTS = 16
-"""Further trouble joins the newest of them: nobody can follow more, and nothing may go untold."""
+"""Maximum number of open incidents. Further failures are added to the newest, so none goes unreported."""
 MAX_JOINED = 512
 MAX_CLAIMS_PER_AGENT = 2
-"""Claims of one agent that nobody else has seen yet: one liar cannot use all places up."""
+"""Maximum unconfirmed reports per agent, so that a Byzantine agent cannot fill all incident slots."""
 
 
 def opened(docket: Docket, operation: Opened) -> None:
-    """Take a claim, or count it as corroboration of the same claim that was ordered before."""
+    """Record a report of a new incident, or count it as confirmation if that incident already exists."""
     if not operation.anomalies:
         raise Ignored("names no anomaly")
     existing = docket.incidents.get(operation.incident)
@@ -44,14 +44,14 @@ def opened(docket: Docket, operation: Opened) -> None:
         witnesses={docket.author: operation.anomalies},
         attempts=[Attempt(0)],
     )
-    # Forecasts about numbers that will never be given out now.
+    # Drop the forecasts for incident keys that can no longer be assigned.
     docket.warnings = {
         key: warnings for key, warnings in docket.warnings.items() if key in docket.incidents
     }
 
 
 def stands_for(docket: Docket, subject: str) -> Incident | None:
-    """The open incident that ``subject`` has joined, because too many others were open."""
+    """Return the open incident that ``subject`` was added to because too many were open, or None."""
     for incident in docket.open_incidents:
         case = docket.cases.get(incident.key)
         if case is not None and docket.says_enough(case.joined.get(subject, ())):
@@ -60,7 +60,7 @@ def stands_for(docket: Docket, subject: str) -> Incident | None:
 
 
 def _join(docket: Docket, waiting: Sequence[Incident], subject: str) -> None:
-    """Count one more agent that sees trouble at ``subject``; the newest incident stands for it then."""
+    """Count an agent's report of a failure at ``subject``. With f+1, the newest incident covers it."""
     if stands_for(docket, subject) is not None:
         raise Ignored("an open incident stands for it")
     seen = [it for it in waiting if it.status is not IncidentStatus.CLAIMED]
@@ -77,14 +77,14 @@ def _join(docket: Docket, waiting: Sequence[Incident], subject: str) -> None:
 
 
 def corroborated(docket: Docket, operation: Corroborated) -> None:
-    """Count one more agent that sees it in its own window."""
+    """Count an agent that confirms the incident from its own telemetry."""
     if not operation.anomalies:
         raise Ignored("names no anomaly")
     witness(docket, docket.incident(operation.incident), operation)
 
 
 def witness(docket: Docket, incident: Incident, operation: Opened | Corroborated) -> None:
-    """Count a witness; with the (f+1)-th the claim is an incident."""
+    """Count an agent that sees the failure. With f+1 agents, the report becomes an open incident."""
     if incident.status.is_closed or docket.author in incident.witnesses:
         raise Ignored("this agent has spoken, or the incident is closed")
     incident.witnesses[docket.author] = operation.anomalies
@@ -95,7 +95,7 @@ def witness(docket: Docket, incident: Incident, operation: Opened | Corroborated
 
 
 def warned(docket: Docket, operation: Warned) -> None:
-    """Keep a forecast about an open incident, or about the one that would come next."""
+    """Record a forecast for an open incident, or for the incident that would open next."""
     if docket.manifest.spec(operation.signal.service) is None:
         raise Ignored("warns of a service that is not in the manifest")
     existing = docket.incidents.get(operation.incident)
@@ -109,7 +109,7 @@ def warned(docket: Docket, operation: Warned) -> None:
 
 
 def subject_of(docket: Docket, key: IncidentKey) -> str:
-    """What the incident that would be called ``key`` next is about."""
+    """Return the subject in ``key``, after checking that ``key`` is valid for the next incident."""
     subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
     if key != docket.next_key(subject):
         raise Ignored("not the next running number")
@@ -119,5 +119,5 @@ def subject_of(docket: Docket, key: IncidentKey) -> str:
 
 
 def _is_lone_claim(docket: Docket, incident: Incident) -> bool:
-    """Whether only the author of the operation under count has seen the incident."""
+    """Check whether ``incident`` is unconfirmed and was reported by the current operation's author."""
     return incident.status is IncidentStatus.CLAIMED and docket.author in incident.witnesses

@@ -1,7 +1,8 @@
-"""What showed the agents that something is wrong, and must show them that it is over.
+"""Tracking of the telemetry sources that opened an incident and must clear before it closes.
 
-Whoever starts anew has seen nothing ill yet, and would call that recovered. What opened an incident
-stands in the log, so he knows what to ask first, and nothing else can end it.
+A restarted agent has not seen a failure yet and would report recovery. The log records which
+sources opened the incident, so the agent knows what to check first, and no other source can end the
+incident.
 """
 
 from engine.council.docket import Docket, Ignored
@@ -9,7 +10,7 @@ from engine.council.state import Incident, IncidentStatus
 from engine.vocabulary import MAX_ITEMS, Cited, Cleared, Eased
 
 MAX_SOURCES = MAX_ITEMS
-"""That one agent stands by, of one incident; f+1 must stand by one for it to count."""
+"""Maximum number of sources per agent and incident. A source counts once f+1 agents cite it."""
 
 _BEFORE_ANYTHING = frozenset(
     {
@@ -19,14 +20,14 @@ _BEFORE_ANYTHING = frozenset(
         IncidentStatus.AWAITING_APPROVAL,
         IncidentStatus.DECIDED,
         IncidentStatus.CERTIFIED,
-        # Some telemetry tells late of what was before.
+        # Some telemetry about the time before the action arrives late.
         IncidentStatus.ACTED,
     }
 )
 
 
 def cited(docket: Docket, operation: Cited) -> None:
-    """Note what shows an agent the trouble, also when it has returned there."""
+    """Record the sources in which an agent sees the failure, including those that are failing again."""
     incident = docket.incident(operation.incident)
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
     new = [
@@ -45,7 +46,7 @@ def cited(docket: Docket, operation: Cited) -> None:
 
 
 def cleared(docket: Docket, operation: Cleared) -> Incident:
-    """Note that an agent has heard good of what it had named."""
+    """Record that sources which an agent cited are healthy again, and return the incident."""
     incident = docket.incident(operation.incident)
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
     over = [it for it in operation.sources if docket.author in known.get(it, ())]
@@ -59,7 +60,7 @@ def cleared(docket: Docket, operation: Cleared) -> Incident:
 
 
 def eased(docket: Docket, operation: Eased) -> None:
-    """Count an agent that saw the trouble going before anything was done."""
+    """Count an agent that saw the service recovering before any action ran."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status not in _BEFORE_ANYTHING:
         raise Ignored(f"the incident is {incident.status}")
@@ -70,12 +71,12 @@ def eased(docket: Docket, operation: Eased) -> None:
 
 
 def stands_by(docket: Docket, incident: Incident) -> bool:
-    """Whether the author of the operation under count still hears ill of what it named."""
+    """Check whether the author of the current operation has cited a source that it has not cleared."""
     case = docket.cases.get(incident.key)
     return case is not None and any(docket.author in who for who in case.sources.values())
 
 
 def is_shown(docket: Docket, incident: Incident) -> bool:
-    """Whether f+1 agents still hear ill of something that showed them the trouble."""
+    """Check whether f+1 agents still cite the same source as failing."""
     case = docket.cases.get(incident.key)
     return case is not None and any(docket.says_enough(who) for who in case.sources.values())

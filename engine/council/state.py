@@ -1,4 +1,4 @@
-"""What the fold keeps: incidents, their attempts, the proposals and who said what."""
+"""The state machine's data types: incidents, attempts, proposals and votes."""
 
 from enum import StrEnum
 
@@ -34,43 +34,43 @@ from engine.vocabulary import (
 
 
 class IncidentStatus(StrEnum):
-    """How far an incident has come."""
+    """The stage of an incident."""
 
     CLAIMED = "claimed"
-    """One agent says so."""
+    """Reported by one agent and not confirmed yet."""
     OPEN = "open"
-    """f+1 agents see it: now it is an incident."""
+    """Confirmed by f+1 agents."""
     DIAGNOSED = "diagnosed"
     PROPOSED = "proposed"
     AWAITING_APPROVAL = "awaiting approval"
-    """The council would; policy wants an operator's yes."""
+    """The agents accepted a plan, and the policy requires an operator's approval."""
     DECIDED = "decided"
     CERTIFIED = "certified"
     ACTED = "acted"
     UNDOING = "undoing"
     HANDED_OVER = "handed over"
-    """The swarm has nothing left to try, or may not: people must act."""
+    """Escalated to operators, because the swarm has nothing left to try or is not allowed to act."""
     OBSERVED = "only observed"
-    """The swarm knows what it would do, and may not do it."""
+    """The swarm has a plan, but the policy allows it only to observe."""
     TAKEN_OVER = "taken over"
-    """An operator has it in his own hands."""
+    """An operator has taken control."""
     RECOVERED = "recovered"
     SUBSIDED = "subsided"
-    """It went away before anything was done."""
+    """The failure went away before any action ran."""
     UNFOUNDED = "unfounded"
-    """Nobody else saw it."""
+    """A false alarm: too few agents confirmed the report."""
     ENDED = "ended by people"
     UNAIDED = "ended by itself or by people"
-    """It was over while the swarm only observed."""
+    """The failure ended while the swarm was only observing."""
 
     @property
     def is_closed(self) -> bool:
-        """Whether nothing more will happen."""
+        """Whether the status is final."""
         return self in _CLOSED
 
     @property
     def is_automatic(self) -> bool:
-        """Whether the swarm is still working on it."""
+        """Whether the swarm is still working on the incident."""
         return not self.is_closed and self not in WITH_PEOPLE
 
 
@@ -86,11 +86,11 @@ _CLOSED = frozenset(
 WITH_PEOPLE = frozenset(
     {IncidentStatus.HANDED_OVER, IncidentStatus.OBSERVED, IncidentStatus.TAKEN_OVER}
 )
-"""Where people must act, if anybody does."""
+"""The open statuses in which only operators can act."""
 
 
 class Proposal(msgspec.Struct):
-    """A plan put to the council, and what the agents said of it."""
+    """A proposed plan with the agents' assessments of it."""
 
     digest: Digest
     author: AuthorId
@@ -101,12 +101,12 @@ class Proposal(msgspec.Struct):
     refused: bool = False
 
     def count(self, verdict: Verdict) -> int:
-        """How many agents gave ``verdict``."""
+        """Return the number of agents that gave ``verdict``."""
         return sum(given.verdict is verdict for given in self.assessments.values())
 
 
 class Attempt(msgspec.Struct):
-    """One try at mending an incident: from a diagnosis to what came of the action."""
+    """One remediation attempt within an incident, from the diagnosis to the result of the action."""
 
     number: int
     diagnoses: dict[AuthorId, Diagnosed] = {}
@@ -118,18 +118,18 @@ class Attempt(msgspec.Struct):
     outcomes: dict[int, OutcomeKind] = {}
     generations: dict[int, Generation] = {}
     why_not: str = ""
-    """What kept the actuator from a step, in its own words."""
+    """The actuator's explanation of why a step failed."""
     undo_outcomes: dict[int, OutcomeKind] = {}
     undo_orders: dict[AuthorId, bytes] = {}
-    """Signed submissions that fire the undo: f+1 ``Worse``, or one operator's request."""
+    """The signed submissions that authorize the undo: f+1 ``Worse`` reports or one operator's request."""
     undo_from: IncidentStatus | None = None
-    """Where the incident stood when the undo was fired."""
+    """The incident's status when the undo was triggered."""
     recovered: set[AuthorId] = set()
     elapsed: dict[Step, set[AuthorId]] = {}
 
     @property
     def live(self) -> Proposal | None:
-        """The proposal that was chosen, else the newest that was not refused."""
+        """The chosen proposal, or else the newest one that was not rejected."""
         if self.chosen is not None:
             return self.proposals[self.chosen]
         waiting = [proposal for proposal in self.proposals.values() if not proposal.refused]
@@ -137,30 +137,30 @@ class Attempt(msgspec.Struct):
 
 
 class Incident(msgspec.Struct):
-    """Correlated anomalies with a beginning and an end."""
+    """The state of one incident: a group of correlated anomalies, from first report to close."""
 
     key: IncidentKey
     subject: str
     status: IncidentStatus
     opened_at: int
-    """Sequence number of the claim."""
+    """Sequence number of the first report."""
     version: int = 1
-    """Rises whenever what an operator sees of it changes in substance."""
+    """A counter that increases with every change that matters to an operator."""
     anomalies: tuple[Anomaly, ...] = ()
     witnesses: dict[AuthorId, tuple[Anomaly, ...]] = {}
-    """Opener and corroborators, each with what it saw."""
+    """The agents that reported or confirmed the incident, each with the anomalies that it saw."""
     attempts: list[Attempt] = []
     closed_at: int = 0
     tried: dict[Digest, int] = {}
-    """How often each action (with its precondition) was certified in this incident."""
+    """How often each action was certified in this incident, by action digest."""
     acknowledged: "Timed | None" = None
-    """The newest word of a person who looks after it; None once that has lapsed."""
+    """The latest acknowledgement, or None if there is none or it has expired."""
     ended: Ended | None = None
-    """How people ended it."""
+    """The operator's command, if the incident was closed manually."""
 
     @property
     def attempt(self) -> Attempt:
-        """The attempt under way."""
+        """The current attempt."""
         return self.attempts[-1]
 
     @property
@@ -173,16 +173,17 @@ class Incident(msgspec.Struct):
 
     @property
     def told_diagnosis(self) -> Diagnosed | None:
-        """The same as it is told afterwards.
+        """The diagnosis to show in reports, which is normally the newest one.
 
-        Whoever looks again when people have mended it finds nothing: what most agents had agreed to mend was it.
+        After a manual fix, a new diagnosis finds nothing. For such a closed incident this is the
+        last diagnosis whose plan most agents accepted.
         """
         newest = self.last_diagnosis
         if newest is None or newest.hypotheses or not self.status.is_closed:
             return newest
         for attempt in reversed(self.attempts):
             if OutcomeKind.DONE in attempt.outcomes.values():
-                break  # That was mended, and was not it.
+                break  # This action ran without ending the incident, so its diagnosis was wrong.
             agreed = (
                 it.count(Verdict.ACCEPT) > it.count(Verdict.REJECT)
                 for it in attempt.proposals.values()
@@ -193,64 +194,64 @@ class Incident(msgspec.Struct):
         return newest
 
     def move(self, status: IncidentStatus) -> None:
-        """Change the status, and with it the version."""
+        """Set the status and increment the version."""
         self.status = status
         self.version += 1
 
 
 class Case(msgspec.Struct):
-    """What format 3 keeps of an incident beside it, so that the states of older formats stay as they are."""
+    """Incident state added in format 3. It is separate so that the state of older formats is unchanged."""
 
     sources: dict[Source, set[AuthorId]] = {}
-    """What opened it, and which agents have heard no good of it since."""
+    """The sources that opened the incident, each with the agents that have not cleared it yet."""
     joined: dict[str, set[AuthorId]] = {}
-    """Further subjects that it stands for, where too many incidents are open, and who claims them."""
+    """Subjects added to this incident because too many were open, each with the agents that reported it."""
     eased: dict[int, set[AuthorId]] = {}
-    """By attempt, who saw the trouble going before anything was done."""
+    """By attempt, the agents that saw the service recovering before any action ran."""
     outdated: dict[Digest, set[AuthorId]] = {}
-    """By proposal, who sees that it is out of date."""
+    """By proposal, the agents that reported it as outdated."""
     renewed: int = 0
-    """Attempts that ended for that reason: nothing was tried in them."""
+    """Number of attempts that ended because their plan was outdated, without running any action."""
 
 
 class Timed(msgspec.Struct):
-    """An order that ends by itself: planned work, or an acknowledgement."""
+    """An operator command that expires: a maintenance window or an acknowledgement."""
 
     operator: AuthorId
     order: Paused | Acknowledged
     over: set[AuthorId] = set()
-    """Agents whose clocks say that its time is over."""
+    """The agents that reported the command as expired."""
 
 
 class Remembered(msgspec.Struct, frozen=True):
-    """The signature of a closed incident: what it looked like, and what helped."""
+    """The signature of a closed incident: its symptoms, its diagnosis and the results of its actions."""
 
     incident: IncidentKey
     closed_at: int
-    """Sequence number."""
+    """The sequence number at which the incident was closed."""
     status: IncidentStatus
     signals: tuple[tuple[ServiceName, SignalKind], ...]
     service: ServiceName
-    """What was suspected in the end; empty for nothing."""
+    """The suspect in the final diagnosis, or empty if there was none."""
     fault: FaultKind | None
     repairs: tuple[tuple[ServiceName, str, bool], ...]
-    """Service, repair, and whether the incident ended with it."""
+    """Each executed action: its service, its name and whether it resolved the incident."""
 
 
 class Record(msgspec.Struct):
-    """How often a repair of one service helped: what trust in it rests on."""
+    """How often one action fixed or failed to fix one service. Earned autonomy is based on it."""
 
     helped: int = 0
     failed: int = 0
 
 
 def record_key(service: str, repair: str) -> str:
-    """Under which name the record of ``repair`` at ``service`` is kept."""
+    """Return the key of the track record of ``repair`` on ``service``."""
     return f"{service} {repair}"
 
 
 class ProbeState(msgspec.Struct):
-    """What the SLO probe said last about a subject."""
+    """The SLO probe's latest result for one subject."""
 
     counter: int
     green: bool
@@ -258,29 +259,31 @@ class ProbeState(msgspec.Struct):
 
 
 class Happening(msgspec.Struct, frozen=True):
-    """One thing that the fold made of an operation: for agents, screens and the verifier."""
+    """An event that the state machine emits for an operation. Agents, the UI and the verifier read it."""
 
     sequence_number: int
     kind: str
-    """The operation's tag when it counted, else ``ignored``; or what followed from it: ``opened``,
-    ``decided``, ``certificate``, ``attempt``, ``closed`` …"""
+    """The tag of an applied operation, ``ignored``, or the name of a consequence.
+
+    Consequences include ``opened``, ``decided``, ``certificate``, ``attempt`` and ``closed``.
+    """
     author: AuthorId
     incident: IncidentKey | None = None
     operation: Operation | None = None
     note: str = ""
-    """Why it was ignored, or the new status."""
+    """Why the operation was ignored, or the new status."""
 
 
 def proposal_digest(author: AuthorId, proposed: Proposed) -> Digest:
-    """The identity of a proposal: what assessments name."""
+    """Return the ID of a proposal, by which assessments refer to it."""
     return digest_of("proposal", author.encode(), encode(proposed))
 
 
 def in_order(value: object) -> object:
-    """``value`` in a form with one encoding, whatever the hash seed.
+    """Convert ``value`` to a form whose encoding does not depend on the hash seed.
 
-    Sets are sorted; dicts keep the log's order, which is part of the state (the newest diagnosis is
-    the last one), and may have keys that no canonical map can have.
+    Sets are sorted. Dicts become lists of pairs, because their log order is part of the state (the
+    newest diagnosis is the last one) and their keys may be invalid in a canonical map.
     """
     match value:
         case dict():

@@ -1,7 +1,7 @@
-"""Digests of the council's state: what a quorum of agents says alike, an agent may start from.
+"""State digests and state export for snapshots. An agent may start from a state that a quorum signed.
 
-``standing_of`` and ``resume`` take the state out of a docket and put it back: everything that the
-docket has, but for what follows from the founding files and the charters.
+``standing_of`` and ``resume`` export and restore all state, except what can be derived from the
+bootstrap files and the epoch configurations.
 """
 
 from collections import Counter
@@ -16,15 +16,15 @@ from engine.vocabulary import AgentId, Summed
 _FOLLOWS = frozenset(
     {"cluster", "constitutions", "changes", "founding", "law", "verifier", "convict"}
 )
-"""What a docket has from its founding files and the charters."""
+"""The fields that are derived from the bootstrap files and the epoch configurations."""
 _LATER = frozenset({"cases", "lives", "altering"})
-"""What it has from format 3 on only: so the states of older formats stay what they were."""
+"""The fields that are exported only in format 3 and later, so that older states are unchanged."""
 _PASSING = frozenset({"author", "signed", "_happenings"})
-"""What it holds while an operation is counted."""
+"""The fields that are used only while an operation is being applied."""
 
 
 def summed(docket: Docket, operation: Summed) -> None:
-    """Keep each agent's newest digest."""
+    """Record an agent's newest state digest."""
     agent = AgentId(docket.author)
     newest = docket.sums.get(agent)
     if newest is not None and operation.number <= newest.number:
@@ -35,13 +35,13 @@ def summed(docket: Docket, operation: Summed) -> None:
 
 
 def is_settled(docket: Docket, number: int) -> bool:
-    """Whether a quorum of agents says the same of the state at entry ``number`` or a later one."""
+    """Check whether a quorum of agents agrees on the state digest at entry ``number`` or later."""
     counts = Counter(said for said in docket.sums.values() if said.number >= number)
     return max(counts.values(), default=0) >= docket.genesis.quorum
 
 
 def standing_of(docket: Docket) -> dict[str, Any]:
-    """The state between two submissions, by name."""
+    """Return the state by field name. Call this only between submissions."""
     kept = sorted(_names_in(docket, docket.law.fold))
     changes = docket.changes
     ordered = (changes.ordered, changes.first, changes.used)
@@ -54,17 +54,17 @@ def _names_in(docket: Docket, fold: int) -> frozenset[str]:
 
 
 def resume(docket: Docket, standing: Mapping[str, Any], charters: Iterable[Charter]) -> None:
-    """Have a docket at genesis go on from ``standing``, in the epoch of the last of ``charters``.
+    """Restore ``standing`` into a fresh ``docket``, in the epoch of the last of ``charters``.
 
     Raises:
-        Malformed: another release's docket had other parts; nothing was changed.
+        Malformed: The state is from a release with different fields. Nothing was changed.
     """
     law, changes, constitutions = docket.law, docket.changes, list(docket.constitutions)
     for charter in charters:
         law, changes = law_of(charter, docket.founding), changes.following(charter)
         constitutions.append(charter)
     if set(standing) != {"changes", *_names_in(docket, law.fold)}:
-        # Of what is new here nobody knows what it should be.
+        # There is no safe default for a field that the snapshot lacks.
         raise Malformed("the council has other parts in this release")
     changes.resume(*standing["changes"])
     docket.law, docket.changes, docket.constitutions = law, changes, constitutions

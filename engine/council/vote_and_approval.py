@@ -1,4 +1,4 @@
-"""From assessments to a certificate: the vote, the operator's word, and the quorum's signatures."""
+"""State transitions from assessments to a certificate: vote, operator approval and quorum signatures."""
 
 from engine.cluster.certificate import (
     approval_digest,
@@ -26,7 +26,7 @@ from engine.vocabulary import (
 )
 
 BEFORE_COUNCIL = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
-"""A plan is before the council, and nothing is decided yet."""
+"""The statuses in which a plan is proposed but not decided."""
 _SIGNABLE = frozenset({IncidentStatus.DECIDED, IncidentStatus.CERTIFIED})
 
 
@@ -34,7 +34,7 @@ _SIGNABLE = frozenset({IncidentStatus.DECIDED, IncidentStatus.CERTIFIED})
 
 
 def assessed(docket: Docket, operation: Assessed) -> None:
-    """Count one agent's answer to a proposal; a second, different one convicts its author."""
+    """Count an agent's assessment of a proposal. A second, different one quarantines the agent."""
     incident = docket.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None:
@@ -51,10 +51,10 @@ def assessed(docket: Docket, operation: Assessed) -> None:
 
 
 def try_to_decide(docket: Docket, incident: Incident, why: str = "refused by the council") -> None:
-    """Refuse what can no longer be carried; decide once every proposal is carried or refused.
+    """Reject the proposals that can no longer pass, and decide once all remaining ones have passed.
 
-    While one proposal is carried and another may still be, the council waits: that is what ranking
-    is for. It cannot wait for ever, since f+1 ``Elapsed`` end the assessing.
+    If one proposal has passed and another still could, the decision waits so that they can be
+    ranked. The wait is bounded, because f+1 ``Elapsed`` reports end the vote.
     """
     if docket.frozen or incident.status not in BEFORE_COUNCIL or docket.worked_on(incident):
         return
@@ -71,7 +71,7 @@ def try_to_decide(docket: Docket, incident: Incident, why: str = "refused by the
 
 
 def _choose(docket: Docket, incident: Incident, carried: list[Proposal]) -> None:
-    """Take the best plan that policy lets the swarm take, or ask the operator about the best."""
+    """Pick the best of the passed plans, then decide on it, ask for approval or only observe it."""
     approved = [
         proposal
         for proposal in carried
@@ -91,7 +91,7 @@ def _choose(docket: Docket, incident: Incident, carried: list[Proposal]) -> None
 
 
 def _decide(docket: Docket, incident: Incident, proposal: Proposal) -> None:
-    """Fix what every agent is to sign: one body an attempt, and never another."""
+    """Create the certificate body that every agent must sign. Each attempt has at most one."""
     attempt = incident.attempt
     assert attempt.body is None, "an attempt is decided once"
     attempt.chosen = proposal.digest
@@ -111,11 +111,11 @@ def _decide(docket: Docket, incident: Incident, proposal: Proposal) -> None:
     docket.tell("decided", incident.key)
 
 
-# --- the operator's word --------------------------------------------------------------------------
+# --- operator approval ----------------------------------------------------------------------------
 
 
 def approved(docket: Docket, operation: Approved) -> None:
-    """Take an operator's yes to exactly the plan that he saw."""
+    """Record an operator's approval of the exact plan that the operator saw."""
     incident = docket.seen(operation.incident, operation.version)
     proposal = _put_to_operator(incident, operation.plan)
     if operation.not_after_ms != proposal.plan.not_after_ms:
@@ -125,7 +125,7 @@ def approved(docket: Docket, operation: Approved) -> None:
 
 
 def refused(docket: Docket, operation: Refused) -> None:
-    """Take an operator's no to exactly the plan that he saw; another plan may still be carried."""
+    """Record an operator's rejection of the exact plan that the operator saw. Another plan may still pass."""
     incident = docket.seen(operation.incident, operation.version)
     proposal = _put_to_operator(incident, operation.plan)
     proposal.refused = True
@@ -146,7 +146,7 @@ def _put_to_operator(incident: Incident, plan: Digest) -> Proposal:
 
 
 def certified(docket: Docket, operation: Certified) -> None:
-    """Count one agent's signature; the first quorum of them in the log is the certificate."""
+    """Count an agent's signature. The first quorum of signatures in the log forms the certificate."""
     incident = docket.incident(operation.incident)
     attempt, agent = incident.attempt, AgentId(docket.author)
     body = attempt.body

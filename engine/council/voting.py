@@ -1,4 +1,4 @@
-"""How assessments are counted: thresholds, when a plan is lost, and merit (pure arithmetic)."""
+"""Counting of the agents' assessments: thresholds, rejection and ranking. No I/O."""
 
 from engine.cluster.constitution import are_enough
 from engine.cluster.genesis import Genesis
@@ -7,15 +7,15 @@ from engine.vocabulary import Risk, Step, Verdict
 
 
 def threshold_of(risk: Risk, genesis: Genesis) -> int:
-    """Accepts that a plan needs: 2f+1 for low and medium risk, the quorum for high."""
+    """Return the accept votes that a plan needs: 2f+1 for low and medium risk, a quorum for high risk."""
     return genesis.quorum if risk is Risk.HIGH else 2 * genesis.f + 1
 
 
 def merit_of(proposal: Proposal, f: int) -> int:
-    """The (f+1)-th lowest score given to a proposal, per mille; who abstains gives none.
+    """Return the (f+1)-th lowest score of a proposal, in thousandths. Abstentions have no score.
 
-    At least one honest agent scored it no higher, so f liars cannot lift it; the proposer's own
-    confidence counts no more than any other agent's.
+    At least one honest agent scored it no higher, so f Byzantine agents cannot inflate it. The
+    proposer's score has no extra weight.
     """
     scores = sorted(
         given.score_permille
@@ -26,15 +26,15 @@ def merit_of(proposal: Proposal, f: int) -> int:
 
 
 def is_carried(proposal: Proposal, genesis: Genesis) -> bool:
-    """Whether enough agents accept it."""
+    """Check whether enough agents accept the proposal."""
     return proposal.count(Verdict.ACCEPT) >= threshold_of(proposal.plan.risk, genesis)
 
 
 def is_lost(proposal: Proposal, attempt: Attempt, genesis: Genesis, silenced: int) -> bool:
-    """Whether the threshold can no longer be reached.
+    """Check whether the proposal can no longer reach its threshold.
 
-    ``silenced`` agents (convicted, and without an assessment) cannot add to it. Once f+1 agents
-    say that assessing has had its time, whoever is silent has abstained.
+    ``silenced`` is the number of quarantined agents that have not voted and never will. Once the
+    vote has timed out, all missing votes count as abstentions.
     """
     if are_enough(attempt.elapsed.get(Step.ASSESS, ()), genesis):
         missing = 0
@@ -45,5 +45,5 @@ def is_lost(proposal: Proposal, attempt: Attempt, genesis: Genesis, silenced: in
 
 
 def by_merit(proposals: list[Proposal], genesis: Genesis) -> list[Proposal]:
-    """Best first; the smaller digest breaks a tie."""
+    """Sort the proposals by merit, best first. The smaller digest breaks a tie."""
     return sorted(proposals, key=lambda one: (-merit_of(one, genesis.f), one.digest))

@@ -1,1 +1,1 @@
-"""The ordered, hash-chained record of everything that mattered, and its offline verifier."""
+"""The ledger: the ordered, hash-chained log of all operations, and its offline verifier."""

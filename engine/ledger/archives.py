@@ -1,8 +1,7 @@
-"""The older entries of a ledger: compressed files in a folder beside it, each written once.
+"""Archives of a ledger's older entries: compressed, write-once files in a directory next to it.
 
-The ledger's own SQLite file says which there are. An entry is in one of them from the moment on in which
-that file says so and no longer has it itself, which is one transaction: whenever a process dies, each
-entry is there once.
+The ledger's SQLite file lists its archives. One transaction both registers an archive and deletes
+its entries from the SQLite file, so after any crash each entry is in exactly one place.
 """
 
 import re
@@ -21,15 +20,18 @@ from engine.ledger.compressed import Unpacking, packed
 from engine.sqlite_files import reading
 
 AT_ONCE = 1024
-"""Entries in one file: half a megabyte, packed in the time of a few decisions."""
+"""Number of entries per archive: about half a megabyte, compressed in the time of a few decisions."""
 MAX_BYTES = 64 << 20
-"""Of one file, unpacked: each entry of a swarm of 60 agents has 9 kB of signatures, and most batches are shorter."""
+"""Maximum uncompressed size of an archive.
+
+With 60 agents, each entry has 9 kB of signatures, and most batches are smaller than that.
+"""
 MOST_BYTES = MAX_BYTES // 2
-"""Of the entries that are put into one file: where they are long, it has fewer of them."""
+"""Maximum total size of the entries written to one archive. Large entries mean fewer per archive."""
 MAX_ROWS = 1024
-"""As many entries as any file has."""
+"""Maximum number of entries in any archive."""
 ROW_BYTES = 2 * MAX_FRAME_BYTES
-"""Of a row in a ledger: no entry is longer than a frame."""
+"""Maximum size of a ledger row. No entry is larger than a frame."""
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS archives (
     first INTEGER PRIMARY KEY,
@@ -40,35 +42,35 @@ CREATE TABLE IF NOT EXISTS archives (
 
 
 class Row(NamedTuple):
-    """An entry as a ledger keeps it."""
+    """An entry as it is stored in a ledger."""
 
     number: int
     entry: bytes
-    """Encoded."""
+    """The encoded entry."""
     chain: bytes
-    """The chain digest after it."""
+    """The chain digest after the entry."""
     received_ns: int
     received_ms: int
 
 
 class Archived(NamedTuple):
-    """One archive of a ledger."""
+    """The entry range and file name of one archive."""
 
     first: int
     last: int
     file: str
-    """Its path, from the folder in which the ledger lies."""
+    """The archive's path, relative to the ledger's directory."""
 
 
 _NUMBERS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8}
 _BYTES = {0xC4: 1, 0xC5: 2, 0xC6: 4}
 _LISTS = {0xDC: 2, 0xDD: 4}
-"""By first byte in MessagePack, how many bytes tell the number or the length."""
+"""By MessagePack type byte, the number of following bytes that hold the value or the length."""
 _FILE = re.compile(r"[^/]+\.archive/\d{12}-\d{12}")
 
 
 def write_archive(ledger: Path, rows: Sequence[Row]) -> Archived:
-    """Write the next archive of the ledger in the file ``ledger``; it is on the disk then."""
+    """Durably write ``rows`` as a new archive of the ledger file ``ledger``."""
     folder = ledger.with_suffix(".archive")
     folder.mkdir(mode=0o700, exist_ok=True)
     sync_names(folder.parent)
@@ -79,10 +81,10 @@ def write_archive(ledger: Path, rows: Sequence[Row]) -> Archived:
 
 
 def read_archive(ledger: Path, archived: Archived) -> tuple[Row, ...]:
-    """The entries in one archive.
+    """Read the entries of one archive.
 
     Raises:
-        Malformed: it is missing or damaged; says what belongs to the ledger.
+        Malformed: The archive is missing or corrupt. The message explains which files to copy.
     """
     path = ledger.parent / archived.file
     count = archived.last - archived.first + 1
@@ -105,7 +107,7 @@ def read_archive(ledger: Path, archived: Archived) -> tuple[Row, ...]:
 
 
 def _rows_in(packed: Unpacking, count: int) -> tuple[Row, ...]:
-    """The ``count`` rows of an archive, in MessagePack, without a copy of it all in memory."""
+    """Parse the ``count`` MessagePack rows of an archive as a stream, to avoid a second copy in memory."""
     if _length(packed, _LISTS) != count:
         raise Malformed("it has not as many entries as the ledger says")
     rows = tuple(_row(packed) for _ in range(count))
@@ -122,7 +124,7 @@ def _row(packed: Unpacking) -> Row:
 
 
 def _length(packed: Unpacking, forms: Mapping[int, int]) -> int:
-    """The next number, or the length of the bytes or the list that begins here."""
+    """Read the next MessagePack integer, or the length of the next byte string or array."""
     lead = packed.take(1)[0]
     if lead in forms:
         return int.from_bytes(packed.take(forms[lead]), "big")
@@ -134,37 +136,37 @@ def _length(packed: Unpacking, forms: Mapping[int, int]) -> int:
 
 
 def copy_archives(source: Path, target: Path) -> None:
-    """Put the archives of the ledger in the file ``source`` beside its copy, which was made before."""
+    """Copy the archives of the ledger ``source`` next to ``target``, an earlier copy of that ledger."""
     folder = source.with_suffix(".archive")
     if folder.is_dir():
         shutil.copytree(folder, target.parent / folder.name, dirs_exist_ok=True)
 
 
 class Shelf:
-    """All entries of one ledger, wherever they are."""
+    """Reads a ledger's rows from both its archives and its SQLite file."""
 
     def __init__(self, path: Path, database: sqlite3.Connection) -> None:
-        """Read the ledger in the file ``path``, on which ``database`` is open."""
+        """Read the ledger file ``path`` through the open connection ``database``."""
         self.path = path
         self.database = database
         self._open: tuple[Archived, tuple[Row, ...]] | None = None
-        """The archive that was read last: whoever reads one entry reads the next."""
+        """The most recently read archive, cached because reads are sequential."""
         named = "SELECT name FROM sqlite_schema WHERE name = 'archives'"
         self._has_archives = database.execute(named).fetchone() is not None
 
     @property
     def archived(self) -> int:
-        """The last entry that is in an archive; 0 where none is."""
+        """The number of the last archived entry, or 0 if there is none."""
         if not self._has_archives:
             return 0
         (last,) = self.database.execute("SELECT coalesce(max(last), 0) FROM archives").fetchone()
         return int(last)
 
     def rows(self, first: int, limit: int) -> list[Row]:
-        """Up to ``limit`` entries from number ``first`` on.
+        """Return up to ``limit`` rows, starting at entry ``first``.
 
         Raises:
-            Malformed: an archive is missing or damaged.
+            Malformed: An archive is missing or corrupt.
         """
         found: list[Row] = []
         while len(found) < limit and (archived := self._archive_with(first)) is not None:
@@ -179,7 +181,7 @@ class Shelf:
         return [*found, *map(Row._make, rows)]
 
     def _archive_with(self, number: int) -> Archived | None:
-        """The archive that holds entry ``number``, or else the first one after it."""
+        """Return the archive that contains entry ``number``, or else the first one after it."""
         if not self._has_archives:
             return None
         row = self.database.execute(
@@ -194,10 +196,10 @@ class Shelf:
         return self._open[1]
 
     def pages(self, first: int = 1) -> Iterator[Row]:
-        """Every entry from number ``first`` on; whoever reads may append meanwhile.
+        """Yield all rows starting at entry ``first``. The caller may append entries while iterating.
 
         Raises:
-            Malformed: an archive is missing or damaged.
+            Malformed: An archive is missing or corrupt.
         """
         while rows := self.rows(first, 256):
             yield from rows
@@ -206,10 +208,10 @@ class Shelf:
 
 @contextmanager
 def looking_at(path: Path) -> Generator[tuple[sqlite3.Connection, Shelf]]:
-    """A ledger as it is at one moment, opened to be read alone; others may write to it meanwhile.
+    """Open a consistent, read-only view of a ledger. Other processes may keep writing to it.
 
     Raises:
-        sqlite3.Error: there is no ledger, or it cannot be read.
+        sqlite3.Error: The ledger does not exist or cannot be read.
     """
     with reading(path, ROW_BYTES) as database:
         yield database, Shelf(path, database)

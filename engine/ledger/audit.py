@@ -1,8 +1,8 @@
-"""The audit of a verified ledger: the council's law, applied once more to every operation (pure).
+"""Audit of a verified ledger by replaying every operation through the state machine. No I/O.
 
-``engine.ledger.verify`` says that the log is what a quorum ordered. This says that what was done
-follows from it: the fold is run again, each certificate is checked again, and whatever the
-actuator or another node reports must name one that was complete by then.
+``engine.ledger.verify`` proves that a quorum ordered the log. The audit proves that every action
+was authorized: it verifies each certificate again, and requires each action that the actuator or a
+node reports to refer to a certificate that was complete at that point.
 """
 
 from collections import Counter
@@ -34,16 +34,16 @@ from engine.vocabulary import (
 
 
 class Audit(msgspec.Struct, frozen=True):
-    """What the fold made of a log, and what does not follow from it."""
+    """The result of an audit: what the log contains, and any violations."""
 
     incidents: int
     certificates: tuple[Certificate, ...]
     actions: int
-    """Steps that the actuator and other nodes reported, of plans and of undos."""
+    """Number of plan and undo steps that the actuator and other nodes reported."""
     objections: tuple[str, ...]
-    """One line for each thing that must not be; none when the law was held."""
+    """One line for each violation. Empty if the audit passed."""
     digest: Digest
-    """Of the council's state at the end: equal in every honest agent."""
+    """Digest of the final state, which is equal in every honest agent."""
     node_actions: tuple[tuple[str, int], ...] = ()
     """How many of ``actions`` each other node reported."""
     offline_actions: int = 0
@@ -51,12 +51,12 @@ class Audit(msgspec.Struct, frozen=True):
 
 
 class Auditor:
-    """Runs the fold and keeps account of certificates and of what was done on them."""
+    """Replays a log and checks each reported action against the certificates."""
 
     def __init__(
         self, genesis: Genesis, rules: Rules, manifest: Manifest, verifier: Verifier
     ) -> None:
-        """Begin at genesis, with the rules and the manifest that it pins."""
+        """Start at the genesis, with the policy rules and the manifest that it pins."""
         self._constitutions: Sequence[Genesis] = (genesis,)
         self._verifier = verifier
         self._council = Council(genesis, rules, manifest, verifier, convicts(verifier))
@@ -75,7 +75,7 @@ class Auditor:
         submissions: Iterable[tuple[int, Submission]],
         constitutions: Sequence[Genesis] = (),
     ) -> Audit:
-        """Judge a whole log; ``constitutions`` are those of its epochs, where it has several."""
+        """Audit a whole log. Pass ``constitutions``, its epoch configurations, if it has several epochs."""
         for number, submission in submissions:
             self.take(number, submission, constitutions)
         return self.result()
@@ -83,7 +83,7 @@ class Auditor:
     def take(
         self, number: int, submission: Submission, constitutions: Sequence[Genesis] = ()
     ) -> None:
-        """Judge the next submission; ``constitutions`` are those of the epochs up to entry ``number``."""
+        """Audit the next submission. ``constitutions`` are the epoch configurations up to entry ``number``."""
         self._constitutions = constitutions or self._constitutions
         self._begin_epochs_before(number)
         for happening in self._council.apply(number, submission, b""):
@@ -99,7 +99,7 @@ class Auditor:
                 self._check_offline_action(number, operation, node)
 
     def result(self) -> Audit:
-        """What came of all that was taken."""
+        """Return the audit of all submissions so far."""
         return Audit(
             self._council.opened,
             tuple(self._certificates.values()),
@@ -160,7 +160,7 @@ class Auditor:
             )
 
     def _check_deed(self, number: int, operation: Acted | Undone, node: str) -> None:
-        """Check a report of ``node``, or of the actuator if ``node`` is empty."""
+        """Check an action report from ``node``, or from the actuator if ``node`` is empty."""
         self._actions += 1
         if node:
             self._node_actions[node] += 1

@@ -1,7 +1,7 @@
-"""The charters of a cluster in one file, each with its proof: nothing in it need be trusted.
+"""The file with a cluster's epoch configurations and their proofs. The file itself is untrusted.
 
-Whoever follows the log writes it; whoever does not (an operator's command, a verifier of a single
-certificate, an actuator that starts anew) reads it from the genesis on, and takes what is proved.
+A process that follows the log writes it. Other readers verify it from the genesis onward: operator
+commands, the verifier of a single certificate, and a restarting actuator.
 """
 
 from collections.abc import Sequence
@@ -20,21 +20,21 @@ from engine.files import replace_file
 from engine.signing import Verifier
 
 CHARTERS = "charters.json"
-"""What the file is called, beside ``genesis.json``."""
+"""Name of the file, which is stored next to ``genesis.json``."""
 
 _json = msgspec.json.Decoder(tuple[Began, ...])
 
 
 def write_charters(path: Path, beginnings: Sequence[Began]) -> None:
-    """Write the charters with their proofs, whole or not at all."""
+    """Atomically write the epoch configurations with their proofs."""
     replace_file(path, msgspec.json.format(msgspec.json.encode(tuple(beginnings)), indent=2))
 
 
 def read_beginnings(path: Path) -> tuple[Began, ...]:
-    """The charters in a file, unproved; none where there is no file.
+    """Read the epoch proofs without verifying them. Return none if the file does not exist.
 
     Raises:
-        Malformed: it holds something else; names it and the remedy.
+        Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
         return _json.decode(path.read_bytes())
@@ -47,19 +47,19 @@ def read_beginnings(path: Path) -> tuple[Began, ...]:
 
 
 def read_charters(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Genesis]:
-    """The genesis and every charter in the file, by epoch.
+    """Return the genesis followed by the verified epoch configurations in the file.
 
     Raises:
-        Malformed: the file holds something else, or a charter that is not proved.
+        Malformed: The file or one of its proofs is invalid.
     """
     return [genesis, *(began.charter for began in read_proved(path, genesis, verifier))]
 
 
 def read_proved(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Began]:
-    """The charters in a file with what proves them, each by the quorum of the epoch before it.
+    """Read the epoch proofs, and verify each against the quorum of the preceding epoch.
 
     Raises:
-        Malformed: the file holds something else, or a charter that is not proved.
+        Malformed: The file or one of its proofs is invalid.
     """
     committee = Committee(genesis, verifier)
     found = []
@@ -77,7 +77,7 @@ def read_proved(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Be
 def fleet_in_force(
     path: Path, genesis: Genesis, founding: Manifest, verifier: Verifier
 ) -> Manifest:
-    """The fleet that counts by the newest charter in the file ``path``; ``founding`` where none says another."""
+    """Return the fleet of the newest epoch in ``path``, or ``founding`` if it is unchanged or unreadable."""
     try:
         newest = read_charters(path, genesis, verifier)[-1]
     except Malformed:

@@ -1,4 +1,4 @@
-"""Bytes packed for the disk, and unpacked again within a bound (pure)."""
+"""Compression of stored data, and decompression with a size limit."""
 
 import zlib
 from typing import BinaryIO
@@ -6,25 +6,25 @@ from typing import BinaryIO
 from engine.codec import Malformed
 
 STATE_BYTES = 16 << 20
-"""Of a fold's state: it remembers 4,096 incidents and what 80 of them were about, some megabytes at the most."""
+"""Size limit for a state snapshot. With 4,096 signatures and 80 full incidents, it is a few megabytes."""
 PIECE = 1 << 16
 
 
 def packed(data: bytes) -> bytes:
-    """``data``, compressed."""
+    """Compress ``data`` with zlib."""
     return zlib.compress(data)
 
 
 def unpacked(data: bytes, most: int = STATE_BYTES) -> bytes:
-    """What was compressed; no more than ``most`` bytes of it are made.
+    """Decompress ``data`` to at most ``most`` bytes.
 
     Raises:
-        Malformed: it is damaged, cut off or too long.
+        Malformed: The data is corrupt, truncated or too large.
     """
     reader = zlib.decompressobj()
     try:
         found = reader.decompress(data, most)
-        # With its last byte it may still have to say that it has ended.
+        # Output of exactly ``most`` bytes may leave the end-of-stream marker unread.
         if not reader.eof and reader.decompress(reader.unconsumed_tail, 1):
             raise _too_long(most)
     except zlib.error as error:
@@ -39,20 +39,20 @@ def _too_long(most: int) -> Malformed:
 
 
 class Unpacking:
-    """What was compressed in a file, taken piece by piece."""
+    """Decompresses a file as a stream, up to a size limit."""
 
     def __init__(self, file: BinaryIO, most: int) -> None:
-        """Take up to ``most`` bytes in all."""
+        """Read at most ``most`` uncompressed bytes from ``file``."""
         self._file = file
         self._reader = zlib.decompressobj()
         self._ready, self._at = b"", 0
         self._most = self._room = most
 
     def take(self, size: int) -> bytes:
-        """The next ``size`` bytes.
+        """Return the next ``size`` uncompressed bytes.
 
         Raises:
-            Malformed: it is damaged, cut off or too long.
+            Malformed: The data is corrupt, truncated or too large.
         """
         self._room -= size
         if self._room < 0:
@@ -72,7 +72,7 @@ class Unpacking:
         return b"".join(parts)
 
     def _next(self) -> bytes:
-        """More bytes; none at the end."""
+        """Return the next uncompressed chunk, or empty bytes at the end."""
         piece = b""
         try:
             while not piece and not self._reader.eof:
@@ -85,10 +85,10 @@ class Unpacking:
         return piece
 
     def end(self) -> None:
-        """See that nothing is left.
+        """Check that all data was consumed.
 
         Raises:
-            Malformed: something is, or it is cut off.
+            Malformed: There is trailing data, or the stream is truncated.
         """
         if self._at < len(self._ready) or self._next():
             raise Malformed("something follows its last entry")

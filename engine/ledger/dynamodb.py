@@ -1,7 +1,8 @@
-"""Copies the ledger to a DynamoDB table, and reads it back (a shell).
+"""Mirroring of the ledger to a DynamoDB table, and reading it back.
 
-The local ledger is the queue: nothing waits in memory, so an outage of any length costs nothing but
-lag, and a crash at any point is continued from what the table itself says.
+The local ledger serves as the queue, and nothing is buffered in memory. An outage of any length
+therefore causes only lag. After a crash, mirroring resumes from the head that is stored in the
+table.
 """
 
 import asyncio
@@ -33,18 +34,18 @@ from engine.ledger.mirroring import (
 from engine.ledger.sqlite import SqliteLedger
 
 LOOK_EVERY_S = 0.2
-"""Between two looks at a ledger that had nothing new."""
+"""Interval between polls of the ledger while it has no new entries."""
 
 
 class Mirror:
-    """One ledger's copy in one table."""
+    """Copies one ledger to one DynamoDB table."""
 
     def __init__(
         self, client: Client, table: str, ledger: SqliteLedger, clock: Clock, rng: random.Random
     ) -> None:
         self.circuit = Circuit()
         self.head: Head | None = None
-        """Where the copy ends, as far as is known; None before it was asked."""
+        """The last known head of the mirror, or None if it must be read from the table."""
         self._client = client
         self._table = table
         self._ledger = ledger
@@ -58,14 +59,14 @@ class Mirror:
 
     @property
     def lag(self) -> int:
-        """Entries that are not copied yet."""
+        """Number of entries that are not mirrored yet."""
         return self._ledger.head[0] - (0 if self.head is None else self.head.number)
 
     async def run(self) -> None:
-        """Copy until cancelled.
+        """Mirror entries until cancelled.
 
         Raises:
-            Diverged: the table holds another history than the ledger.
+            Diverged: The table's history differs from the ledger's.
         """
         while True:
             now_s = self._now_s()
@@ -77,15 +78,15 @@ class Mirror:
                 await asyncio.sleep(LOOK_EVERY_S)
 
     async def step(self) -> bool:
-        """Do the next thing; whether there may be more to do at once.
+        """Perform one mirroring step. Return True if more work may be ready immediately.
 
         Raises:
-            Diverged: the table holds another history than the ledger.
+            Diverged: The table's history differs from the ledger's.
         """
         try:
             more = await self._next()
         except AWS_ERRORS as error:
-            # What came of it is not known: the table itself will say.
+            # The write may or may not have succeeded, so read the head from the table again.
             self.head = None
             why = f"{code_of(error)}: {error}"
             if isinstance(error, ClientError):
@@ -102,7 +103,7 @@ class Mirror:
         if self.head is None:
             head = await asyncio.to_thread(self._ask_head)
             if head.number > self._ledger.head[0]:
-                return False  # The ledger is being fetched again; the copy waits for it.
+                return False  # The local ledger is being fetched again. Wait until it catches up.
             if self._ledger.chain_at(head.number) != head.chain:
                 raise Diverged(
                     f"table {self._table}: entry {head.number} is not the one of this ledger; "
@@ -122,7 +123,7 @@ class Mirror:
             self._sealed = seal.sequence_number
         return False
 
-    # --- in a thread of its own -------------------------------------------------------------------
+    # --- called in a worker thread ----------------------------------------------------------------
 
     def _ask_head(self) -> Head:
         key = {"pk": {"S": partition(self._cluster)}, "sk": {"S": "head"}}
@@ -147,20 +148,20 @@ class Mirror:
 
 
 def read_mirror(client: Client, table: str, cluster: bytes) -> Export:
-    """The ledger of ``cluster`` in ``table``, not verified yet.
+    """Read the ledger of ``cluster`` from ``table`` without verifying it.
 
     Raises:
-        Malformed: it is damaged, or there is none.
-        BotoCoreError, ClientError: the table cannot be read.
+        Malformed: The mirror is missing or corrupt.
+        BotoCoreError, ClientError: The table cannot be read.
     """
     return export_in(_items(client, table, partition(cluster)))
 
 
 def clusters_in(client: Client, table: str) -> list[bytes]:
-    """The clusters whose ledgers ``table`` holds.
+    """Return the IDs of the clusters whose ledgers are in ``table``.
 
     Raises:
-        BotoCoreError, ClientError: the table cannot be read.
+        BotoCoreError, ClientError: The table cannot be read.
     """
     pages = client.get_paginator("scan").paginate(
         TableName=table,

@@ -1,10 +1,11 @@
-"""Tells Kinesis and EventBridge what was ordered, from the ledger, at least once.
+"""At-least-once publishing of the ledger's operations to Kinesis and EventBridge.
 
-The ledger is the queue and a cursor on disk says how far it has been told, so an outage or a crash
-loses nothing. What comes twice carries the same ``id``: consumers drop it by that. Neither service
-keeps the order of one request's records when it refuses some: what failed is told again, in order and
-before anything newer, and each event carries its place, by which consumers sort. An event holds who
-said what about which incident, and no telemetry.
+The ledger serves as the queue, and a cursor file records the progress, so an outage or a crash
+loses nothing. Duplicates have the same ``id``, by which consumers drop them.
+
+Neither service preserves order when part of a request fails. Failed records are resent in order
+before any newer ones, and each event carries its position so that consumers can sort. An event
+contains the author, the operation and the incident, but no telemetry.
 """
 
 import asyncio
@@ -30,18 +31,18 @@ LOOK_EVERY_S = 0.5
 MOST_ENTRIES = 50
 KINESIS_MOST = 500
 EVENTBRIDGE_MOST = 10
-"""Records of one request (service quotas)."""
+"""Maximum number of records in one request (service quotas)."""
 Answers = list[dict[str, Any]]
-"""What became of each record of a request, in its order; one that was not taken has an ``ErrorCode``."""
+"""The result of each record in a request, in order. A failed record has an ``ErrorCode``."""
 
 log = structlog.get_logger()
 
 
 class Happened(msgspec.Struct, frozen=True):
-    """One ordered operation, as consumers see it."""
+    """The event that consumers receive for one ordered operation."""
 
     id: str
-    """The same whenever it is told: cluster, sequence number, and place in the batch."""
+    """A stable ID made of the cluster, the sequence number and the position in the batch."""
     cluster: str
     sequence_number: int
     at_ms: int
@@ -49,13 +50,13 @@ class Happened(msgspec.Struct, frozen=True):
     what: str
     """The operation's tag."""
     incident: str
-    """Empty where the operation is about none."""
+    """The incident's key, or empty if the operation is not about an incident."""
     place: int = 0
-    """In the batch: events sorted by ``sequence_number`` and ``place`` stand as they were ordered."""
+    """The position in the batch. Sorting by ``sequence_number`` and ``place`` gives the log order."""
 
 
 def happened_in(entry: Entry, received_ms: int, cluster: str) -> Iterator[Happened]:
-    """What an entry says, operation by operation (pure)."""
+    """Yield one event for each operation in ``entry``. No I/O."""
     place = 0
     for frame in entry.batch:
         try:
@@ -77,7 +78,7 @@ def happened_in(entry: Entry, received_ms: int, cluster: str) -> Iterator[Happen
 
 
 class Telling:
-    """Follows the ledger and tells it on."""
+    """Follows the ledger and publishes its operations to Kinesis and EventBridge."""
 
     def __init__(
         self,
@@ -89,7 +90,7 @@ class Telling:
         clock: Clock,
         rng: random.Random,
     ) -> None:
-        """Tell a Kinesis ``stream`` and an EventBridge ``bus``; an empty name is not told."""
+        """Publish to the Kinesis ``stream`` and the EventBridge ``bus``. An empty name disables that target."""
         self.circuit = Circuit()
         self._stream = stream
         self._bus = bus
@@ -100,14 +101,14 @@ class Telling:
         self._clock = clock
         self._rng = rng
         self.told = _read(cursor)
-        """Sequence number up to which everything was told."""
+        """The sequence number up to which all entries are published."""
         self._telling_to = self.told
-        """That of the entries which are being told."""
+        """The last sequence number of the entries that are being published."""
         self._left: dict[str, list[Happened]] = {}
-        """What of them is still to be told, by service."""
+        """The events of those entries that are still unsent, by AWS service."""
 
     async def run(self) -> None:
-        """Tell until cancelled."""
+        """Publish events until cancelled."""
         while True:
             now_s = self._clock.monotonic_ns() / 1e9
             if not self.circuit.may_ask(now_s):
@@ -116,7 +117,7 @@ class Telling:
                 await asyncio.sleep(LOOK_EVERY_S)
 
     async def step(self) -> bool:
-        """Tell the next entries, or what is left of the last ones; whether there may be more."""
+        """Publish the next entries, or the rest of the previous ones. Return True if there may be more."""
         if not any(self._left.values()) and not self._take():
             return False
         try:
@@ -135,7 +136,7 @@ class Telling:
         return True
 
     def _take(self) -> bool:
-        """Take the next entries of the ledger to tell; whether there are any."""
+        """Load the next ledger entries for publishing. Return False if there are none."""
         cluster = self._ledger.genesis.cluster.hex()[:12]
         rows = self._ledger.read_rows(self.told + 1, MOST_ENTRIES)
         events = [
@@ -154,7 +155,7 @@ class Telling:
             self._clients[service] = self._make(service)
         return self._clients[service]
 
-    # --- in a thread of its own -------------------------------------------------------------------
+    # --- called in a worker thread ----------------------------------------------------------------
 
     def _tell(self) -> None:
         for service, most, put in (
@@ -173,7 +174,7 @@ class Telling:
                     raise Partly(f"{service} did not take {len(failed)} events: {failed[0][1]}")
 
     def _put_records(self, events: list[Happened]) -> Answers:
-        # One partition a cluster is one shard, which takes 1,000 records a second.
+        # Each cluster has one partition key and so one shard, which accepts 1,000 records a second.
         records = [{"Data": msgspec.json.encode(e), "PartitionKey": e.cluster} for e in events]
         answer = self._client("kinesis").put_records(StreamName=self._stream, Records=records)
         return list(answer["Records"])
@@ -192,11 +193,11 @@ class Telling:
 
 
 class Partly(Exception):
-    """Some records of a request were not taken: these are told again."""
+    """AWS rejected some records of a request. They will be sent again."""
 
 
 def _read(cursor: Path) -> int:
-    """The number in a cursor file; from the beginning where it is missing or damaged."""
+    """Return the sequence number in the cursor file, or 0 if the file is missing or corrupt."""
     try:
         return max(0, int(cursor.read_text()))
     except (OSError, ValueError):

@@ -1,7 +1,7 @@
-"""The canonical export of a ledger: one JSON object a line, the same bytes for the same ledger.
+"""The canonical ledger export: JSON Lines, with identical bytes for identical ledgers.
 
-First the genesis, then each entry in order with its chain digest, last the seal that says where the
-ledger ends.
+The first line is the genesis, followed by each entry with its chain digest. The last line is the
+seal, which proves where the ledger ends.
 """
 
 import base64
@@ -24,11 +24,11 @@ from engine.vocabulary import Entry
 T = TypeVar("T")
 
 MAX_LINE = 2 << 20
-"""Longest line that is read at all: an entry has a megabyte at most, and a third more as text."""
+"""Maximum line length. An entry has at most a megabyte, and base64 adds a third."""
 
 
 class Export(NamedTuple):
-    """A ledger as it was exported: nothing of it is verified yet."""
+    """A complete, unverified ledger in memory."""
 
     genesis: Genesis
     entries: tuple[Entry, ...]
@@ -36,22 +36,22 @@ class Export(NamedTuple):
 
 
 class Written:
-    """A ledger somewhere, of which a page is in memory at a time; nothing of it is verified yet."""
+    """An unverified ledger that is read incrementally, one page at a time."""
 
     def __init__(self, genesis: Genesis, parts: Callable[[], Iterator[Entry | Seal]]) -> None:
-        """``parts`` reads, each time anew, the entries in order and then the seal, where there is one."""
+        """Wrap ``parts``, which yields the entries in order and then any seal, from the start on each call."""
         self.genesis = genesis
         self._parts = parts
         self.count = 0
-        """Entries that were read the last time."""
+        """Number of entries read in the latest iteration."""
         self.seal: Seal | None = None
-        """Known once all entries have been read."""
+        """The seal, which is available once all entries have been read."""
 
     def __iter__(self) -> Iterator[Entry]:
-        """Every entry, in order.
+        """Yield all entries in order.
 
         Raises:
-            Malformed: it is damaged from here on.
+            Malformed: The ledger is corrupt at the current position.
         """
         self.count, self.seal = 0, None
         for part in self._parts():
@@ -62,22 +62,22 @@ class Written:
                 yield part
 
     def whole(self) -> Export:
-        """All of it at once.
+        """Read the whole ledger into memory.
 
         Raises:
-            Malformed: it is damaged.
+            Malformed: The ledger is corrupt.
         """
         return Export(self.genesis, tuple(self), self.seal)
 
 
 def written(export: Export) -> Written:
-    """A ledger that is in memory already, to be read as others are."""
+    """Wrap an in-memory ledger in the incremental interface."""
     seal = () if export.seal is None else (export.seal,)
     return Written(export.genesis, lambda: iter((*export.entries, *seal)))
 
 
 def lines_of(genesis: Genesis, entries: Iterable[Entry], seal: Seal | None) -> Iterator[str]:
-    """The lines of the export."""
+    """Yield the lines of the export."""
     yield _genesis_line(genesis)
     epochs = Epochs(Committee(genesis, Ed25519Verifier()))
     for entry in entries:
@@ -91,7 +91,7 @@ def _genesis_line(genesis: Genesis) -> str:
 
 
 def _entry_line(entry: Entry, epochs: Epochs) -> str:
-    """The line of the next entry, which ``epochs`` take in."""
+    """Pass the next entry to ``epochs`` and return its line."""
     epochs.take(entry)
     return _line(
         {
@@ -103,15 +103,15 @@ def _entry_line(entry: Entry, epochs: Epochs) -> str:
 
 
 def write_export(path: Path, genesis: Genesis, entries: Iterable[Entry], seal: Seal | None) -> None:
-    """Write the export, whole or not at all."""
+    """Atomically write an export of ``entries`` to ``path``."""
     replace_file(path, (line.encode() for line in lines_of(genesis, entries, seal)))
 
 
 def export_to(path: Path, written: Written) -> None:
-    """Write the export of a ledger, whole or not at all.
+    """Atomically write an export of the ledger ``written`` to ``path``.
 
     Raises:
-        Malformed: the ledger is damaged.
+        Malformed: The ledger is corrupt.
     """
 
     def lines() -> Iterator[bytes]:
@@ -124,19 +124,19 @@ def export_to(path: Path, written: Written) -> None:
 
 
 def read_export(path: Path) -> Export:
-    """The ledger in an exported file.
+    """Read a whole exported ledger from ``path``.
 
     Raises:
-        Malformed: it is none; names the file and the line.
+        Malformed: The file is not a valid export. The message gives the file and the line.
     """
     return open_export(path).whole()
 
 
 def open_export(path: Path) -> Written:
-    """The ledger in an exported file, to be read line by line.
+    """Open an exported ledger for reading line by line.
 
     Raises:
-        Malformed: it begins with no genesis; names the file and the line.
+        Malformed: The file does not start with a genesis. The message gives the file and the line.
     """
 
     def parts() -> Iterator[Genesis | Entry | Seal]:
@@ -152,10 +152,10 @@ def open_export(path: Path) -> Written:
 
 
 def parse_export(text: str) -> Export:
-    """The ledger in an export's text.
+    """Parse an exported ledger from text.
 
     Raises:
-        Malformed: it is none; names the line.
+        Malformed: The text is not a valid export. The message gives the line.
     """
     return _opened(lambda: _parts_of(text.splitlines(keepends=True))).whole()
 
@@ -167,7 +167,7 @@ def _opened(parts: Callable[[], Iterator[Genesis | Entry | Seal]]) -> Written:
 
 
 def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | Entry | Seal]:
-    """What the lines of an export hold: the genesis first, and the seal last."""
+    """Parse the lines of an export, yielding the genesis, the entries and the seal."""
     epochs: Epochs | None = None
     is_sealed = False
     for number, line in enumerate(lines, 1):
@@ -190,7 +190,7 @@ def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | Entry | Seal]:
         else:
             part = _decoded(fields, "seal", Seal, where)
             is_sealed, due = True, _line({"seal": _text(encode(part))})
-        # What stands beside the encoded parts for people must be what they say, to the letter.
+        # The human-readable fields must exactly match the encoded data next to them.
         if line != due:
             raise Malformed(f"{where}: not the line that its own contents make")
         yield part

@@ -1,4 +1,4 @@
-"""How whoever has no vote follows the log: entries that prove themselves, in sequence, sealed."""
+"""The non-voting follower of the log. It verifies entries, stores them in order and seals the head."""
 
 import asyncio
 import sqlite3
@@ -24,48 +24,50 @@ from engine.signing import Verifier
 from engine.vocabulary import AgentId, AuthorId, Entry
 
 MOST_AHEAD = 64
-"""Entries kept that came before the one that is next."""
+"""Maximum number of entries that are buffered because they arrived out of order."""
 LOOK_EVERY_S = 0.25
 FETCH_ENTRIES = 64
 MAX_UNSAVED_BYTES = 64 << 20
-"""Verified entries that wait in memory while the ledger cannot be written: some 50,000 in a swarm of five."""
+"""Memory limit for verified entries while the ledger cannot be written: about 50,000 with five agents."""
 MAX_ENTRIES_PER_TURN = 256
-"""Entries that are saved or reattached before other tasks get their turn."""
+"""Maximum number of entries that are saved or reattached before other tasks get to run."""
 ALARM_AFTER_TURNS = 60
-"""How long writes may fail, or missing entries may not arrive, before people are paged: 15 s. It is counted in
-turns of ``LOOK_EVERY_S``, so that a process that was paused does not page."""
+"""How long writes may fail, or missing entries may not arrive, before operators are paged: 15 s.
+
+It is counted in loop iterations of ``LOOK_EVERY_S``, so that a process that was paused does not page.
+"""
 _NOTICE, _FIX = "ledger: ", ". Fix: "
 _STAMP = 8
-"""Bytes before each Status on the bus: its sender's clock."""
+"""Size of the prefix of each Status on the bus: the sender's timestamp."""
 
 log = structlog.get_logger()
 
 
 class Follower:
-    """Which entries come next, and what seals the head (pure)."""
+    """Verifies entries, puts them in order and builds the seal of the head. No I/O."""
 
     def __init__(self, epochs: Epochs) -> None:
-        """Start after the head that ``epochs`` has come to; it is this follower's own."""
+        """Start after the head of ``epochs``, which this follower then owns and updates."""
         self._epochs = epochs
         self._ahead: dict[int, Entry] = {}
         self._statuses: dict[int, tuple[Status, bytes]] = {}
         self.refused = 0
-        """Entries and statuses that proved nothing."""
+        """Number of entries and status messages that failed verification."""
         self._further: set[AgentId] = set()
-        """Agents that spoke of an epoch whose keys are not known here yet."""
+        """The agents that sent a status for an epoch whose keys this follower does not have yet."""
 
     @property
     def head(self) -> tuple[int, bytes]:
-        """The last entry taken, and the chain digest after it."""
+        """The number of the last accepted entry, and the chain digest after it."""
         return self._epochs.head
 
     @property
     def constitution(self) -> Genesis:
-        """By which the next entry counts."""
+        """The epoch configuration that applies to the next entry."""
         return self._epochs.constitution
 
     def offer(self, entry: Entry) -> Sequence[Entry]:
-        """The verified entries that can be appended now that ``entry`` is here."""
+        """Verify ``entry``, and return the entries that can now be appended in order."""
         number = entry.sequence_number
         if number <= self.head[0] or number in self._ahead:
             return ()
@@ -81,7 +83,7 @@ class Follower:
         taken = []
         while (following := self._ahead.pop(self.head[0] + 1, None)) is not None:
             if self._epochs.take(following):
-                # What came from ahead, or from where, was said by the keys of the old epoch.
+                # The buffered entries and statuses were signed with the keys of the old epoch.
                 self._ahead.clear()
                 self._statuses.clear()
                 self._further.clear()
@@ -89,12 +91,13 @@ class Follower:
         return taken
 
     def hear(self, agent: AgentId, frame: bytes) -> None:
-        """Note where a replica says that its ledger ends; ``agent`` sent the frame."""
+        """Record a replica's reported head from the status ``frame`` that ``agent`` sent."""
         committee = self._epochs.committee
         try:
             status = committee.open(frame)
         except OtherEpoch as error:
-            # Nobody is believed: whoever has more is asked for entries, and these prove themselves.
+            # The status cannot be verified. It only makes us fetch entries, which carry their own
+            # proof.
             if error.epoch > committee.epoch and committee.place_of(agent) is not None:
                 self._further.add(agent)
             return
@@ -105,7 +108,7 @@ class Follower:
             self._statuses[status.replica] = (status, frame)
 
     def seal(self) -> Seal | None:
-        """The seal of the present head, if a quorum was heard to be there."""
+        """Return the seal of the current head, or None if no quorum has reported that head."""
         frames = (frame for status, frame in self._statuses.values() if self._is_at_head(status))
         return seal_from(frames, *self.head, self._epochs.committee)
 
@@ -113,7 +116,7 @@ class Follower:
         return (status.executed, status.chain) == self.head
 
     def ahead(self) -> Sequence[AgentId]:
-        """The agents that say that they have more."""
+        """Return the agents that report later entries than this follower has."""
         places = sorted(
             place for place, (it, _) in self._statuses.items() if it.executed > self.head[0]
         )
@@ -144,7 +147,7 @@ class LedgerFault(NamedTuple):
 
 
 def fault_in(notices: Iterable[str]) -> LedgerFault | None:
-    """Return the fault among the notices of a running engine."""
+    """Return the ledger fault among the notices of a running engine, or None."""
     for notice in notices:
         if notice.startswith(_NOTICE):
             why, _, remedy = notice.removeprefix(_NOTICE).partition(_FIX)
@@ -165,10 +168,11 @@ def _size_of(entry: Entry) -> int:
 
 
 class LedgerFollower:
-    """Follows the log over the bus into a ledger of its own.
+    """Follows the log over the bus and stores it in a local ledger.
 
-    While the ledger cannot be written, verified entries are still passed on, so that an outage still pages
-    somebody. They wait in memory and the write is retried. If the process ends first, they are fetched again.
+    While the ledger cannot be written, verified entries are still delivered, so that an outage
+    still pages an operator. They are kept in memory and the write is retried. If the process exits
+    first, they are fetched again.
     """
 
     def __init__(
@@ -182,7 +186,7 @@ class LedgerFollower:
         *,
         name: str = "engine",
     ) -> None:
-        """Append each verified entry to ``store``, and pass it to ``on_entry`` once, with its receipt."""
+        """Append each verified entry to ``store``, and pass it once to ``on_entry`` with its receipt time."""
         committee = Committee(genesis, verifier)
         self._bus = bus
         self._store = store
@@ -201,18 +205,18 @@ class LedgerFollower:
         self._stalled_turns = 0
         self._gap = self._find_gap()
         self.is_complete = False
-        """False from the start, a failed write or a fault, until the ledger has all that the agents have."""
+        """Whether the ledger has caught up with the agents. A start, a failed write or a fault resets it."""
         self.received_ms = 0
         """Unix time at which the entry that was passed on last was first received."""
 
     @property
     def sealed(self) -> bool:
-        """Whether a quorum has confirmed that the ledger ends where it ends here."""
+        """Whether a quorum has confirmed the current head."""
         return self._sealed == self._core.head[0]
 
     @property
     def fault(self) -> LedgerFault | None:
-        """What people must be paged for: writes keep failing, or missing entries do not arrive."""
+        """The problem to page for, or None: writes keep failing, or missing entries do not arrive."""
         if self._failing_turns >= ALARM_AFTER_TURNS:
             effect = (
                 "it has stopped following the agents, so new incidents page nobody"
@@ -239,7 +243,7 @@ class LedgerFollower:
         return self._unsaved_bytes >= MAX_UNSAVED_BYTES
 
     async def run(self) -> None:
-        """Follow until cancelled."""
+        """Follow the log until cancelled."""
         for agent in self._agents:
             await self._bus.subscribe(f"ledger.{agent}", self._announced)
             await self._bus.subscribe(f"head.{agent}", self._said)
@@ -251,7 +255,8 @@ class LedgerFollower:
             self._save()
             self._reattach()
             self._check_progress()
-            # Whoever moved since the last look is being told; whoever did not has missed something.
+            # If the head moved since the last poll, announcements are arriving. Otherwise some may
+            # have been missed.
             if self._core.head[0] == seen and not self._is_full:
                 await self._fetch()
             seen = self._core.head[0]
@@ -272,7 +277,7 @@ class LedgerFollower:
         return None if row is None or row.number == due else Gap(due, row.number - 1)
 
     def _reattach(self) -> None:
-        """Verify and take the detached entries that follow the head."""
+        """Verify and accept the detached entries that directly follow the head."""
         for _ in range(MAX_ENTRIES_PER_TURN):
             due = self._core.head[0] + 1
             row = self._store.next_detached(due)
@@ -303,7 +308,7 @@ class LedgerFollower:
 
     def _take(self, offered: Entry) -> None:
         if self._is_full:
-            return  # It is fetched again once the ledger can be written.
+            return  # The entry is fetched again once the ledger can be written.
         now = (self._clock.monotonic_ns(), self._clock.unix_ms())
         for entry in self._core.offer(offered):
             receipt = _Receipt(entry, *self._first_received(entry, now))
@@ -313,7 +318,8 @@ class LedgerFollower:
             self._stalled_turns = 0
         if not self._write_error:
             self._save()
-        # From a queue, so that an exception for one entry does not skip the entries after it.
+        # Deliver from a queue, so that an exception for one entry does not skip the entries after
+        # it.
         while self._undelivered:
             entry, received_ns, self.received_ms = self._undelivered.popleft()
             self._on_entry(entry, received_ns)
@@ -347,12 +353,12 @@ class LedgerFollower:
 
     @property
     def constitution(self) -> Genesis:
-        """The genesis or the charter by which the entry after the last stored one counts."""
+        """The epoch configuration that applies to the entry after the last stored one."""
         return self._store.epochs.constitution
 
     @property
     def executed(self) -> int:
-        """Number of the last entry that is stored."""
+        """The number of the last stored entry."""
         return self._store.head[0]
 
     def _said(self, subject: str, payload: bytes) -> None:
@@ -371,7 +377,8 @@ class LedgerFollower:
         seal = self._core.seal()
         if seal is None:
             return
-        # A seal proves only where the ledger ends. The next status of an agent retries the write.
+        # A seal only proves where the ledger ends. A failed write is retried on the next status
+        # message.
         with suppress(OSError, sqlite3.Error):
             self._store.keep_seal(seal)
             self._sealed = seal.sequence_number

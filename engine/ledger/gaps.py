@@ -1,8 +1,8 @@
-"""Gaps in a stored ledger: how they are found, and where the entries after a gap wait until it is filled.
+"""Detection of gaps in a stored ledger, and storage of the later entries until a gap is filled.
 
-The entries after a gap cannot be applied. They move to the table ``detached`` with their receipt times, so the
-ledger ends before the gap. The follower fetches the missing entries from the agents and then verifies and appends
-the detached ones.
+The entries after a gap cannot be applied. They move to the table ``detached`` with their receipt
+times, so the ledger ends before the gap. The follower fetches the missing entries from the agents
+and then verifies and appends the detached ones.
 """
 
 import sqlite3
@@ -119,7 +119,8 @@ def detach(shelf: Shelf, gap: Gap, epochs: Epochs) -> None:
         Malformed: the entries before the gap are damaged.
         sqlite3.Error: the write failed; nothing has changed.
     """
-    # The stored epochs belong to the last entry, and may lack a change that was in the gap.
+    # Recompute the epochs: the stored ones are those of the last entry, and may lack a change in
+    # the gap.
     for _ in _chained_entries(shelf, epochs, gap.first - 1):
         pass
     database = shelf.database
@@ -138,7 +139,7 @@ def detach(shelf: Shelf, gap: Gap, epochs: Epochs) -> None:
 
 
 def has_detached(database: sqlite3.Connection) -> bool:
-    """Check whether entries wait behind a gap. The table exists only while some do."""
+    """Check whether there are detached entries after a gap. Their table exists only while there are."""
     query = "SELECT 1 FROM sqlite_schema WHERE name = 'detached'"
     return database.execute(query).fetchone() is not None
 

@@ -1,4 +1,4 @@
-"""What proves that an agent lied: consensus's own kinds, and the council's contradictions (pure)."""
+"""Evidence checks that cover both consensus faults and contradicting assessments. No I/O."""
 
 from collections.abc import Sequence
 
@@ -15,14 +15,14 @@ __all__ = ["convicts", "evidence_of", "is_proof"]
 
 
 def convicts(verifier: Verifier) -> kinds.Proof:
-    """Whether a ``Convicted`` operation holds proof against its culprit, as a function."""
+    """Return a function that checks whether a ``Convicted`` operation has valid evidence."""
     return kinds.convicts(verifier, contradiction=contradiction)
 
 
 def is_proof(evidence: Evidence, constitutions: Sequence[Genesis], verifier: Verifier) -> bool:
-    """Whether ``evidence`` proves what it says, by the constitutions of a cluster's epochs.
+    """Check whether ``evidence`` is valid in any of the cluster's epochs.
 
-    It is about whoever had the culprit's key, whether another has its place since or not.
+    Evidence against a key stays valid after that key has been replaced.
     """
     by_key: dict[bytes | None, list[Committee]] = {}
     for it in constitutions:
@@ -35,5 +35,5 @@ def is_proof(evidence: Evidence, constitutions: Sequence[Genesis], verifier: Ver
 
 
 def evidence_of(operation: Convicted) -> Evidence:
-    """The evidence that an operation carries."""
+    """Return the evidence that ``operation`` carries."""
     return Evidence(operation.culprit, operation.kind, operation.first, operation.second)

@@ -1,10 +1,11 @@
-"""What a mirror of the ledger writes to DynamoDB, and what it makes of the answers (pure).
+"""The DynamoDB requests of the ledger mirror, and the parsing of the responses. No I/O.
 
-One partition holds one cluster's ledger: an item for the genesis, one for each entry (more for a
-long one, as an agent's conviction may be), one that says where it ends, and the seal. Entries are
-appended in transactions that move the head from exactly where the writer believes it to be: of two
-writers, or of one that does not know what came of its last try, one wins and the other reads the
-head again. So each entry is there once, whatever dies.
+One partition holds one cluster's ledger: items for the genesis, the head, the seal and each entry.
+A large entry, such as one with evidence, is split over several items.
+
+Entries are appended in transactions that compare and swap the head. If two writers race, or one
+retries a write with an unknown outcome, one transaction wins and the loser reads the head again.
+Each entry is therefore stored exactly once, even after a crash.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,58 +20,58 @@ from engine.ledger.export import Export
 from engine.vocabulary import Entry
 
 MOST_ENTRIES = 99
-"""A transaction has 100 items at most (DynamoDB quotas); the head is one of them."""
+"""A transaction has at most 100 items (DynamoDB quotas), and the head is one of them."""
 MOST_BYTES = 3 << 20
-"""And four megabytes, names and numbers included."""
+"""A transaction has at most 4 MB, including attribute names and numbers."""
 MOST_ITEM_BYTES = 390_000
-"""An item has 400 KB at most, names and numbers included."""
+"""An item has at most 400 KB, including attribute names and numbers."""
 
 Item = Mapping[str, Any]
-"""An item in DynamoDB's own form: ``{"name": {"B": ...}}``."""
+"""An item in DynamoDB's attribute-value format: ``{"name": {"B": ...}}``."""
 
 
 class Row(NamedTuple):
-    """An entry as it is written."""
+    """An entry as it is written to the mirror."""
 
     number: int
     entry: bytes
-    """Encoded."""
+    """The encoded entry."""
     chain: bytes
     received_ms: int
 
 
 class Head(msgspec.Struct, frozen=True):
-    """Where a mirror ends."""
+    """The number and chain digest of the mirror's last entry."""
 
     number: int
     chain: bytes
 
 
 class Refusal(NamedTuple):
-    """Why DynamoDB did not write."""
+    """The reason why DynamoDB rejected a write."""
 
     was_first: bool
-    """Somebody else, or our own last try, was there first: the head has to be read again."""
+    """Whether another writer, or our own previous attempt, wrote first. The head must be read again."""
     why: str
-    """In its own words."""
+    """DynamoDB's error code and cancellation reasons."""
 
 
 class Diverged(Exception):
-    """The mirror holds another history than this ledger: a person has to look."""
+    """The mirror's history differs from this ledger's. An operator must investigate."""
 
 
 def partition(cluster: bytes) -> str:
-    """The partition key of one cluster's ledger."""
+    """Return the partition key of one cluster's ledger."""
     return f"ledger#{cluster.hex()}"
 
 
 def entry_key(number: int, part: int = 0) -> str:
-    """The sort key of one entry's first or a later part: sorts as numbers do."""
+    """Return the sort key of one part of an entry. It is zero-padded to sort numerically."""
     return f"entry#{number:012d}" + (f"#{part}" if part else "")
 
 
 def first_transaction(table: str, genesis: Genesis) -> list[dict[str, Any]]:
-    """What begins a mirror: the genesis, and a head before the first entry."""
+    """Return the transaction that creates a mirror: the genesis and a head at 0."""
     pk = partition(genesis.cluster)
     new = "attribute_not_exists(pk)"
     begin: Item = {"pk": {"S": pk}, "sk": {"S": "genesis"}, "genesis": {"B": encode(genesis)}}
@@ -87,10 +88,10 @@ def first_transaction(table: str, genesis: Genesis) -> list[dict[str, Any]]:
 
 
 def chunk(rows: Sequence[Row], head: Head) -> list[Row]:
-    """As many of ``rows`` as one transaction takes.
+    """Return as many of ``rows`` as fit in one transaction.
 
     Raises:
-        Diverged: they do not follow ``head``.
+        Diverged: The rows do not directly follow ``head``.
     """
     taken: list[Row] = []
     size = items = 0
@@ -108,7 +109,7 @@ def chunk(rows: Sequence[Row], head: Head) -> list[Row]:
 def append_transaction(
     table: str, cluster: bytes, head: Head, rows: Sequence[Row]
 ) -> list[dict[str, Any]]:
-    """What appends ``rows`` after ``head``, and nothing if the head is elsewhere."""
+    """Return the transaction that appends ``rows``, on condition that the mirror's head is ``head``."""
     pk = partition(cluster)
     last = rows[-1]
     move = {
@@ -148,11 +149,10 @@ def _parts(entry: bytes) -> list[bytes]:
 
 
 def refusal_in(answer: Mapping[str, Any]) -> Refusal:
-    """What an error's answer means.
+    """Classify a DynamoDB error response.
 
-    A transaction is cancelled because an item was not as expected, and just as well because the
-    table is throttled or another transaction is under way; each of its items has a reason
-    (API reference, ``TransactionCanceledException``).
+    A transaction can be cancelled by a failed condition, by throttling or by a conflicting
+    transaction. Each item has its own reason (API reference, ``TransactionCanceledException``).
     """
     code = str(answer.get("Error", {}).get("Code", "unknown"))
     reasons = [str(reason.get("Code")) for reason in answer.get("CancellationReasons") or ()]
@@ -165,10 +165,10 @@ _CONDITION = "ConditionalCheckFailed"
 
 
 def head_in(item: Item | None) -> Head | None:
-    """The head in an item; None where there is no mirror yet.
+    """Parse the head item. Return None if there is no mirror yet.
 
     Raises:
-        Malformed: the item is no head.
+        Malformed: The item is not a valid head.
     """
     if item is None:
         return None
@@ -179,10 +179,10 @@ def head_in(item: Item | None) -> Head | None:
 
 
 def export_in(items: Iterator[Item]) -> Export:
-    """The ledger in a partition's items, in the order of their sort keys; nothing is verified yet.
+    """Assemble an unverified ledger from a partition's items, given in sort key order.
 
     Raises:
-        Malformed: something is missing or is not what it should be.
+        Malformed: An item is missing or invalid.
     """
     genesis: Genesis | None = None
     seal: Seal | None = None

@@ -1,4 +1,4 @@
-"""Reading what is to be verified, trusting nothing of it and changing nothing in it."""
+"""Read-only loading of untrusted ledgers, certificates and evidence for verification."""
 
 import json
 import sqlite3
@@ -27,26 +27,26 @@ T = TypeVar("T")
 
 _SQLITE = b"SQLite format 3\0"
 MAX_PROOF_BYTES = 4 << 20
-"""A certificate or an evidence is a few kilobytes; a NEW-VIEW in an evidence may be longer."""
+"""Size limit for a certificate or evidence file. Most have a few kilobytes, but a NEW-VIEW can be larger."""
 MAX_KEYS_BYTES = 4 << 20
-"""A thousand geneses of five agents."""
+"""Size limit for a file of trusted keys: enough for a thousand geneses with five agents each."""
 
 
 def read_any(path: Path) -> Export | Certificate | Evidence:
-    """What is in a file: a ledger (SQLite or exported), a certificate or an evidence.
+    """Read a ledger (SQLite or exported), a certificate or evidence from ``path``.
 
     Raises:
-        Malformed: the file is missing or is none of these; names the file.
+        Malformed: The file is missing or is none of these. The message gives the file.
     """
     found = open_any(path)
     return found.whole() if isinstance(found, Written) else found
 
 
 def open_any(path: Path) -> Written | Certificate | Evidence:
-    """The same, with the entries of a ledger still to be read.
+    """Open a ledger for incremental reading, or read a certificate or evidence, from ``path``.
 
     Raises:
-        Malformed: the file is missing or is none of these; names the file.
+        Malformed: The file is missing or is none of these. The message gives the file.
     """
     try:
         with path.open("rb") as file:
@@ -61,19 +61,19 @@ def open_any(path: Path) -> Written | Certificate | Evidence:
 
 
 def read_database(path: Path) -> Export:
-    """The ledger in a SQLite file, opened read-only.
+    """Read a whole ledger from a SQLite file, without modifying the file.
 
     Raises:
-        Malformed: it is no ledger, or damaged; names the file.
+        Malformed: The file is not a ledger or is corrupt. The message gives the file.
     """
     return open_database(path).whole()
 
 
 def open_database(path: Path) -> Written:
-    """The ledger in a SQLite file, to be read page by page.
+    """Open a SQLite ledger for reading page by page.
 
     Raises:
-        Malformed: it is no ledger; names the file.
+        Malformed: The file is not a ledger. The message gives the file.
     """
     with _naming(path), looking_at(path) as (database, _):
         begins = _kept(database, "begins", tuple[int, bytes])
@@ -97,7 +97,7 @@ def open_database(path: Path) -> Written:
 
 @contextmanager
 def _naming(path: Path) -> Generator[None]:
-    """Say of the file whatever is wrong in it."""
+    """Re-raise errors from reading the ledger as ``Malformed``, with the file's path in the message."""
     try:
         yield
     except (sqlite3.DatabaseError, Malformed, OverflowError) as error:
@@ -105,7 +105,7 @@ def _naming(path: Path) -> Generator[None]:
 
 
 def _kept(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
-    """What a ledger has under a name beside its entries."""
+    """Return the value ``name`` from the ledger's ``meta`` table, or None."""
     row = database.execute("SELECT value FROM meta WHERE name = ?", (name,)).fetchone()
     return None if row is None else decode(_blob(row[0]), kind)
 
@@ -136,15 +136,15 @@ def _from_json(data: bytes, kind: type[T]) -> T:
 
 
 def write_proof(proof: Certificate | Evidence, path: Path) -> None:
-    """Write a proof as readable JSON (bytes in base64), whole or not at all."""
+    """Atomically write a certificate or evidence as indented JSON, with bytes in base64."""
     replace_file(path, json.dumps(json.loads(msgspec.json.encode(proof)), indent=2) + "\n")
 
 
 def read_keys(path: Path) -> list[Genesis]:
-    """The geneses in a file of trusted keys: one genesis, or a list of them.
+    """Read a file of trusted keys, which contains one genesis or a list of them.
 
     Raises:
-        Malformed: the file is missing or holds no genesis; names the file and the remedy.
+        Malformed: The file is missing or invalid. The message gives the file and the fix.
     """
     try:
         data = bytes_in(path, MAX_KEYS_BYTES, "give the genesis.json of one run")

@@ -1,4 +1,4 @@
-"""The council's fold over ledger entries: the one way from a batch to what followed from it (pure)."""
+"""Replay of ledger entries through the state machine: the only path from entries to events. No I/O."""
 
 from typing import Any, NamedTuple, cast
 
@@ -15,11 +15,11 @@ from engine.council.packing import Packer, unpacker_of
 from engine.vocabulary import AgentId, AuthorId, Convicted, Entry, Submission, Summed
 
 SHAPE = 1
-"""Of what ``Replay.state`` holds: rises when the same parts come to mean something else."""
+"""Version of the ``Replay.state`` encoding. Increment it when existing parts change their meaning."""
 
 
 class Sum(NamedTuple):
-    """An agent's word on the state after an entry, as it was signed."""
+    """An agent's digest of the state after an entry, with the signed submission that carried it."""
 
     epoch: int
     summed: Summed
@@ -27,22 +27,22 @@ class Sum(NamedTuple):
 
 
 class Replay:
-    """A council that is fed entries in order; repeated submissions count once."""
+    """Feeds ledger entries to the state machine in order. Duplicate submissions are applied once."""
 
     def __init__(self, council: Council) -> None:
-        """Begin before the first entry, with a council at genesis."""
+        """Start before the first entry. ``council`` must be at the genesis."""
         self.council = council
         self.epochs = Epochs(Committee(council.genesis, council.verifier))
-        """Whose keys count, by epoch."""
+        """The epochs so far, which determine the valid keys."""
         self.proofs: dict[AgentId, Convicted] = {}
-        """For each agent of whom the log proves that it lied, the first proof."""
+        """The first evidence against each agent that the log proves to be Byzantine."""
         self.sums: dict[AgentId, Sum] = {}
-        """The newest that each agent said of the state, among the entries applied here."""
+        """Each agent's newest state digest among the entries applied by this object."""
         self._clients = ClientTable()
         self._memory = Memory()
 
     def apply(self, entry: Entry) -> list[Happening]:
-        """What follows from the next entry."""
+        """Apply the next entry and return the resulting events."""
         happenings: list[Happening] = []
         agents = self.council.genesis.agent_keys()
         for submission, frame in self._clients.fresh_frames(entry):
@@ -60,7 +60,7 @@ class Replay:
         return happenings
 
     def _begin(self) -> list[Happening]:
-        """Have the council begin the epoch that the log has come to."""
+        """Start the epoch that the log has just reached in the state machine."""
         before, charter = self.council.genesis.agent_keys(), self.epochs.constitution
         assert isinstance(charter, Charter), "every epoch but the first has a charter"
         happenings = self.council.begin(charter)
@@ -79,21 +79,21 @@ class Replay:
         self.sums[agent] = Sum(submission.epoch, self.council.sums[agent], frame)
 
     def newest_counter(self, author: AuthorId) -> int:
-        """The highest counter of ``author`` in the log so far; 0 when there is none."""
+        """Return the highest counter of ``author`` in the log so far, or 0 if there is none."""
         return self._clients.newest(author)
 
     def holds(self, author: AuthorId, counter: int) -> bool:
-        """Whether that submission is in the log."""
+        """Check whether the submission (``author``, ``counter``) is in the log."""
         return self._clients.knows((author, counter))
 
     def clients(self) -> ClientTable:
-        """What has been ordered so far, for somebody who counts on by himself."""
+        """Return an independent copy of the client table."""
         return ClientTable.knowing(self._clients.kept())
 
-    # --- from a state, in place of the first entry ------------------------------------------------
+    # --- snapshots --------------------------------------------------------------------------------
 
     def state(self) -> bytes:
-        """Everything that decides what the following entries mean: the same for the same log."""
+        """Serialize all state that affects later entries. The same log always gives the same bytes."""
         packer = Packer()
         parts = {
             "head": self.epochs.head,
@@ -107,10 +107,10 @@ class Replay:
         return encode((SHAPE, list(packer.kinds.items()), packed))
 
     def resume(self, state: bytes) -> None:
-        """Go on from where ``state`` was taken, instead of from the first entry.
+        """Restore a serialized ``state``, so that replay continues after it instead of at the first entry.
 
         Raises:
-            Malformed: it is of another release's shape, or no state; nothing was changed.
+            Malformed: The state is invalid or from an incompatible release. Nothing was changed.
         """
         parts = _parts_of(state)
         kept = parts["epochs"]
@@ -127,10 +127,10 @@ class Replay:
 
 
 def beginning_of(state: bytes) -> tuple[tuple[int, bytes], Kept]:
-    """Where a ledger that begins with ``state`` goes on: its head, and the epochs up to there.
+    """Return the head and the epochs in a serialized ``state``, for a ledger that starts from it.
 
     Raises:
-        Malformed: it is of another release's shape, or no state.
+        Malformed: The state is invalid or from an incompatible release.
     """
     parts = _parts_of(state)
     return parts["head"], parts["epochs"]

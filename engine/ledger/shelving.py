@@ -1,6 +1,7 @@
-"""Moves the oldest entries of a ledger from its SQLite file to archives, and the oldest of those away.
+"""Archiving of a ledger's oldest entries, and pruning of its oldest archives.
 
-For the one process that writes the ledger. Whenever it dies, each entry is in one place.
+Only the process that writes the ledger may use this module. After any crash, each entry is in
+exactly one place.
 """
 
 import sqlite3
@@ -11,23 +12,23 @@ from engine.ledger import archives
 from engine.ledger.archives import Archived, Row, Shelf
 
 MOST_FREE_PAGES = 4096
-"""Sixteen megabytes that are free in the file are kept for what comes."""
+"""Up to 16 MB of free pages stay in the SQLite file for reuse."""
 
 
 def archive(shelf: Shelf, begins: int, last: int) -> bool:
-    """Make one archive of the oldest entries, if there are enough up to ``last``; whether there were.
+    """Archive the oldest entries if there are enough up to ``last``. Return whether it did.
 
-    The ledger begins after entry ``begins``.
+    The ledger starts after entry ``begins``.
 
     Raises:
-        OSError, sqlite3.Error: the disk takes no more; nothing was moved.
+        OSError, sqlite3.Error: The write failed, and nothing was moved.
     """
     before = max(shelf.archived, begins)
     if before + archives.AT_ONCE > last:
         return False
     archived = archives.write_archive(shelf.path, _next(shelf, before + 1))
     database = shelf.database
-    # The file is synced by now, and what takes the entries out of the ledger stands behind it.
+    # The archive is already synced, so it is safe to delete its entries from the ledger.
     with database:
         database.execute("BEGIN IMMEDIATE")
         database.execute("INSERT INTO archives VALUES (?, ?, ?)", archived)
@@ -37,7 +38,7 @@ def archive(shelf: Shelf, begins: int, last: int) -> bool:
 
 
 def _next(shelf: Shelf, first: int) -> list[Row]:
-    """The entries of one archive, from number ``first`` on."""
+    """Return the rows for one archive, starting at entry ``first``."""
     rows: list[Row] = []
     size = 0
     for row in shelf.pages(first):
@@ -49,17 +50,19 @@ def _next(shelf: Shelf, first: int) -> list[Row]:
 
 
 def _give_back(database: sqlite3.Connection) -> None:
-    """Let the file shrink where it is mostly empty: it was long before there were archives."""
+    """Shrink the SQLite file if it is mostly empty, as happens when a large ledger is first archived."""
     (pages,), (free,) = (
         database.execute(f"PRAGMA {name}").fetchone() for name in ("page_count", "freelist_count")
     )
     if free > max(MOST_FREE_PAGES, pages // 2):
-        with suppress(sqlite3.OperationalError):  # Somebody copies it: next time.
+        with suppress(
+            sqlite3.OperationalError
+        ):  # Another process is copying the file. Try next time.
             database.execute("VACUUM")
 
 
 def forget(shelf: Shelf, most: int) -> int:
-    """Keep the ``most`` newest archives; how many entries have gone with the others."""
+    """Delete all but the newest ``most`` archives. Return the number of entries deleted."""
     database = shelf.database
     rows = database.execute("SELECT first, last, file FROM archives ORDER BY first DESC").fetchall()
     gone = [Archived(*row) for row in rows[most:]]
@@ -71,7 +74,8 @@ def forget(shelf: Shelf, most: int) -> int:
         database.execute("BEGIN IMMEDIATE")
         database.execute("INSERT OR REPLACE INTO meta VALUES ('begins', ?)", (begins,))
         database.execute("DELETE FROM archives WHERE last <= ?", (last,))
-    # Whatever the ledger no longer names, also what a killed process left here.
+    # Delete all archive files that the ledger no longer lists, including leftovers of a killed
+    # process.
     for path in shelf.path.with_suffix(".archive").iterdir():
         if path.name[-12:].isdecimal() and int(path.name[-12:]) <= last:
             path.unlink()

@@ -1,7 +1,7 @@
-"""A fold's state after one entry, with the word of a quorum that it is this one.
+"""Snapshots of the state machine after one entry, signed by a quorum.
 
-Whoever has it and the keys of the cluster need not fold what came before. It lies beside the ledger
-that it belongs to, in one file.
+A process that has a snapshot and the cluster's keys need not replay the earlier entries. The
+snapshot is one file next to its ledger.
 """
 
 from collections.abc import Sequence
@@ -19,43 +19,43 @@ from engine.vocabulary import AgentId, Digest, Summed
 
 
 class Snapshot(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A state, and what proves it."""
+    """A serialized state with the quorum's signatures that prove it."""
 
     number: int
-    """Of the last entry that it holds."""
+    """The number of the last entry that the state includes."""
     state: bytes
-    """What ``Replay.state`` gave there, compressed."""
+    """The compressed output of ``Replay.state`` after that entry."""
     sums: tuple[bytes, ...]
-    """Signed submissions in which a quorum of one epoch gives its digest."""
+    """The signed submissions in which a quorum of one epoch attests the state's digest."""
     beside: bytes = b""
-    """What its owner kept with it, compressed; nobody else has said anything of it."""
+    """Additional compressed state of the process that wrote the snapshot. The quorum does not attest it."""
 
 
 MAX_BYTES = 64 << 20
-"""Of the file: two states, packed, and what a hundred agents say of them."""
+"""Maximum file size: two compressed states and the signatures of a hundred agents."""
 _decoder = msgspec.msgpack.Decoder(Snapshot)
 
 
 def digest_of_state(state: bytes) -> Digest:
-    """What agents say of a state in ``Summed``."""
+    """Return the state digest that agents sign in ``Summed``."""
     return digest_of("fold", state)
 
 
 def snapshot_path(ledger: Path) -> Path:
-    """Where the snapshot of the ledger in the file ``ledger`` lies."""
+    """Return the path of the snapshot for the ledger file ``ledger``."""
     return ledger.with_suffix(".snapshot")
 
 
 def write_snapshot(path: Path, snapshot: Snapshot) -> None:
-    """Write a snapshot, whole or not at all; it is on the disk when this returns."""
+    """Write a snapshot atomically and durably."""
     replace_file(path, msgspec.msgpack.encode(snapshot), mode=PRIVATE, durable=True)
 
 
 def read_snapshot(path: Path) -> Snapshot | None:
-    """The snapshot in a file, not proved yet; None where there is no file.
+    """Read a snapshot without verifying it. Return None if the file does not exist.
 
     Raises:
-        Malformed: it holds something else.
+        Malformed: The file is not a snapshot.
     """
     try:
         return _decoder.decode(bytes_in(path, MAX_BYTES, "remove it"))
@@ -66,10 +66,10 @@ def read_snapshot(path: Path) -> Snapshot | None:
 
 
 def proved_state(snapshot: Snapshot, committees: Sequence[Committee]) -> bytes:
-    """The state in a snapshot that a quorum of one of ``committees``, by epoch, has signed.
+    """Return the snapshot's state after checking that a quorum of one epoch in ``committees`` signed it.
 
     Raises:
-        Malformed: it is damaged, or nobody proves it.
+        Malformed: The snapshot is corrupt, or no quorum signed it.
     """
     state = unpacked(snapshot.state, STATE_BYTES)
     due = Summed(snapshot.number, digest_of_state(state))

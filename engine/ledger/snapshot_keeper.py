@@ -1,8 +1,8 @@
-"""Takes snapshots of a fold, and keeps the newest that a quorum proves: where the next start begins.
+"""Periodic snapshots of the state machine. The next start resumes from the newest confirmed one.
 
-Every process that folds the log holds its own state at the same entries. Agents say its digest in the
-log (``Summed``). Once a quorum has said the same, and the process came to the same itself, the state
-goes to disk with their words.
+Every process that applies the log captures its state at the same entries. Agents submit the digest
+of that state to the log (``Summed``). Once a quorum agrees on a digest that matches this process's
+own, the state is written to disk with their signatures.
 """
 
 import sqlite3
@@ -32,32 +32,35 @@ from engine.signing import Ed25519Verifier
 from engine.vocabulary import AgentId, Summed
 
 PERIOD = 1024
-"""Entries between two states that agents sum. Five agents' words are five entries at most, so that a quiet
-log is quiet again after them; and a start folds a second's worth."""
+"""Number of entries between snapshots.
+
+The digests of five agents add at most five entries, so an idle log becomes idle again. Replaying
+one period at startup takes about a second.
+"""
 SUMMED_FROM_FOLD = 2
-"""In clusters of the first format nothing new may be said."""
+"""The first format with snapshots. Clusters of format 1 do not accept the ``Summed`` operation."""
 
 log = structlog.get_logger()
 
 
 class Beside(Protocol):
-    """What else a process makes of the log, and wants back at its next start."""
+    """Additional state that a process derives from the log and stores with its snapshots."""
 
     def state(self) -> bytes:
-        """All of it."""
+        """Serialize the whole state."""
         ...
 
     def resume(self, state: bytes) -> None:
-        """Go on from there.
+        """Restore a serialized state.
 
         Raises:
-            Malformed: another release made it; nothing was changed.
+            Malformed: The state is from an incompatible release. Nothing was changed.
         """
         ...
 
 
 class Held(NamedTuple):
-    """A state that nobody has proved yet."""
+    """A captured state that a quorum has not confirmed yet."""
 
     summed: Summed
     state: bytes
@@ -65,7 +68,7 @@ class Held(NamedTuple):
 
 
 class SnapshotKeeper:
-    """The snapshots of one process."""
+    """Takes, confirms and stores the snapshots of one process."""
 
     def __init__(
         self,
@@ -76,15 +79,15 @@ class SnapshotKeeper:
         archives: int | None = None,
         period: int = PERIOD,
     ) -> None:
-        """Keep what ``replay`` comes to beside the ledger ``store``.
+        """Keep snapshots of ``replay`` next to the ledger ``store``.
 
         Args:
-            replay: the fold.
-            store: its ledger.
-            beside: what else is made of the log.
-            archives: how many of the ledger's archives stay; None for all.
-            period: entries between two states; the same in all members of a cluster, or they have
-                nothing to agree on.
+            replay: The replay whose state is captured.
+            store: The ledger that is being replayed.
+            beside: Additional state to store with each snapshot.
+            archives: The number of ledger archives to keep, or None for all.
+            period: The number of entries between snapshots. It must be the same across the cluster,
+                or no quorum can agree.
         """
         self._archives = archives
         self._period = period
@@ -96,19 +99,19 @@ class SnapshotKeeper:
         self._proved: Snapshot | None = None
         self._said = 0
         self._from = store.head[0] - 2 * period
-        """States further back are of no use to anybody by now."""
+        """No snapshots are taken up to this entry, because they would already be obsolete."""
         self.kept = 0
-        """The entry of the snapshot on disk; 0 while there is none that can be used."""
+        """The entry number of the snapshot on disk, or 0 if there is no usable one."""
         self._moves = True
-        """Whether there may be entries to move to an archive."""
+        """Whether there may be entries to archive."""
 
     def start(self) -> int:
-        """Have the fold go on from the snapshot on disk; the entry that it needs next.
+        """Restore the snapshot on disk, and return the number of the next entry to apply.
 
-        Where there is none that can be used, that is the first one.
+        Without a usable snapshot, that is entry 1.
 
         Raises:
-            LedgerDamaged: the ledger does not go back that far.
+            LedgerDamaged: The ledger does not go back far enough.
         """
         try:
             snapshot = read_snapshot(self._path)
@@ -144,10 +147,10 @@ class SnapshotKeeper:
             self._beside.resume(before)
             raise
 
-    # --- while it runs --------------------------------------------------------------------------
+    # --- at run time ------------------------------------------------------------------------------
 
     def folded(self, number: int) -> None:
-        """Note that the fold has taken entry ``number``, which may not be in the ledger yet."""
+        """Capture or confirm a snapshot, if due, after entry ``number`` was applied. It may not be stored yet."""
         if self._held is not None:
             self._prove(self._held)
         if number % self._period or number <= self._from:
@@ -161,7 +164,7 @@ class SnapshotKeeper:
             self._held = Held(Summed(number, digest_of_state(state)), state, beside)
 
     def _prove(self, held: Held) -> None:
-        """See whether a quorum has said what the state is."""
+        """Confirm the captured state if a quorum has signed the same digest."""
         said = [it for it in self._replay.sums.values() if it.summed.number == held.summed.number]
         for one in said:
             alike = [it for it in said if (it.epoch, it.summed) == (one.epoch, one.summed)]
@@ -171,12 +174,13 @@ class SnapshotKeeper:
             if one.summed == held.summed:
                 self._proved = _snapshot_of(held, alike)
             else:
-                # Another release folds to another form; anything else is for people to look at.
+                # Another release may serialize the state differently. Any other cause needs
+                # investigation.
                 log.warning("state_differs_from_quorum", entry=held.summed.number)
             return
 
     def due(self, agent: AgentId) -> Summed | None:
-        """What ``agent`` has to say of the newest state; None once it, or a quorum, has said it."""
+        """Return the state digest that ``agent`` should submit, or None if it or a quorum already has."""
         held, council = self._held, self._replay.council
         if held is None or held.summed.number <= self._said:
             return None
@@ -186,33 +190,33 @@ class SnapshotKeeper:
         return None if is_settled(council, held.summed.number) else held.summed
 
     def said(self, summed: Summed) -> None:
-        """Note that this is on its way into the log."""
+        """Record that the digest ``summed`` has been submitted."""
         self._said = summed.number
 
     def settle(self) -> None:
-        """Write what is proved, as soon as the ledger has the entries that it rests on."""
+        """Write a confirmed snapshot once the ledger has its entries, and archive old entries."""
         try:
             if self._proved is not None and self._proved.number <= self._store.head[0]:
                 self._keep(self._proved)
             if self._moves:
                 self._make_room()
         except (OSError, sqlite3.Error, LedgerDamaged) as error:
-            # Nothing is lost, and a full disk must not keep anybody from ordering a repair.
+            # No data is lost, and a full disk must not stop consensus on a remediation.
             log.warning(
                 "snapshot_not_kept", why=str(error), remedy="none needed once there is room"
             )
             self._proved, self._moves = None, False
 
     def _keep(self, snapshot: Snapshot) -> None:
-        # A snapshot of entries that the machine forgets with its power would be of no use.
+        # Sync first: a snapshot is useless if a power failure loses the entries that it covers.
         self._store.sync()
         write_snapshot(self._path, snapshot)
         self.kept, self._proved, self._moves = snapshot.number, None, True
         log.info("snapshot_kept", entry=self.kept)
 
     def _make_room(self) -> None:
-        """Move entries below the snapshot to an archive, as long as there are enough."""
-        # Whoever was away asks for the newest entries: they stay where they are found at once.
+        """Archive one batch of the entries before the snapshot, if there are enough, and prune old archives."""
+        # Lagging peers fetch the newest entries, so keep one period of them out of the archives.
         self._moves = self._store.archive(self.kept - self._period)
         if self._moves and self._archives is not None:
             gone = self._store.forget(self._archives)
@@ -232,10 +236,10 @@ def _snapshot_of(held: Held, sums: list[Sum]) -> Snapshot:
 
 
 def begin_from(source: Path, store: SqliteLedger, constitutions: Sequence[Genesis]) -> None:
-    """Have an empty ledger begin with the snapshot of the ledger ``source``, if a quorum proves it.
+    """Start the empty ledger ``store`` from the snapshot of the ledger ``source``, if a quorum signed it.
 
-    ``constitutions`` are those of the cluster's epochs, as far as they are proved. Where the snapshot
-    cannot be used, the ledger stays empty, and all entries are fetched.
+    ``constitutions`` are the cluster's verified epoch configurations. If the snapshot is unusable,
+    the ledger stays empty and all entries are fetched.
     """
     if store.head[0]:
         return

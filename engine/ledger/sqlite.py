@@ -1,8 +1,8 @@
-"""A ledger in a SQLite file: entries with their commit certificates, chained, append-only.
+"""The SQLite ledger: an append-only hash chain of entries with their commit certificates.
 
-The older ones are in archives beside it (``engine.ledger.archives``), which nobody who reads it notices.
-
-Receipt stamps stand in a column of their own: they serve measurement, and no fold reads them.
+Older entries are in archives next to the file (``engine.ledger.archives``), which is transparent to
+readers. Receipt times are stored separately from the entries. They are for measurement only, and
+the state machine never reads them.
 """
 
 import sqlite3
@@ -44,7 +44,7 @@ _INSERT = (
 
 
 class LedgerDamaged(ValueError):
-    """A ledger file that cannot be used; the message names the file and the remedy."""
+    """The ledger file is unusable. The message gives the file and the fix."""
 
 
 class SqliteLedger:
@@ -59,13 +59,13 @@ class SqliteLedger:
         verifier: Verifier | None = None,
         detach_after_gap: bool = False,
     ) -> None:
-        """Open the ledger of the founding ``genesis`` in the file ``path``, or begin it there.
+        """Open the ledger of ``genesis`` at ``path``, or create it.
 
-        With ``detach_after_gap``, a ledger with a gap is opened and ends before the gap (``engine.ledger.gaps``).
-        Only the process that writes the ledger may ask for that.
+        With ``detach_after_gap``, a ledger with a gap is opened and ends before the gap
+        (``engine.ledger.gaps``). Only the process that writes the ledger may set it.
 
         Raises:
-            LedgerDamaged: the file is torn, tampered with, of another cluster, or cannot be written.
+            LedgerDamaged: The file is corrupt, tampered with, from another cluster, or not writable.
         """
         self._path = path
         self._genesis = genesis
@@ -91,13 +91,14 @@ class SqliteLedger:
                 raise LedgerDamaged(disk_error_message(path, error)) from None
             raise self._damaged(f"SQLite says: {error}") from None
         self._stored_epochs = self._epochs.kept()
-        """The epochs as the file has them: what a failed append goes back to."""
+        """The epoch state as stored in the file. A failed append rolls back to it."""
 
     def _detach(self) -> None:
         try:
             gap = gaps.first_gap(self._shelf)
             (last,) = self._database.execute("SELECT max(sequence_number) FROM entries").fetchone()
-            # The epochs before the gap can only be computed from the first entry on.
+            # The epochs before the gap can be computed only if the ledger starts at the first
+            # entry.
             if gap is not None and (last or 0) > gap.last and not self.begins[0]:
                 gaps.detach(self._shelf, gap, Epochs(self._committee))
         except Malformed as error:
@@ -154,11 +155,11 @@ class SqliteLedger:
     def append(
         self, entries: Sequence[Entry], received_ns: int, received_ms: int | None = None
     ) -> None:
-        """Add the next entries, all or none of them. ``received_ms`` is Unix time, by default now.
+        """Append the next entries in one transaction. ``received_ms`` is Unix time and defaults to now.
 
         Raises:
-            ValueError: they are not the next ones in sequence.
-            sqlite3.Error: the write failed. The head has not moved, so the call can be repeated.
+            ValueError: The entries are not next in sequence.
+            sqlite3.Error: The write failed. The head has not moved, so the call can be retried.
         """
         head = self._epochs.head
         for number, entry in enumerate(entries, head[0] + 1):
@@ -177,7 +178,7 @@ class SqliteLedger:
                     row = (*self._epochs.head, encode(entry), received_ns, received_ms)
                     self._database.execute(_INSERT, row)
                 if self._epochs.revision != revision:
-                    # What changes the epochs is remembered with its entry, or not at all.
+                    # Store the epoch state in the same transaction as the entry that changed it.
                     kept = self._epochs.kept()
                     self._database.execute(
                         "INSERT OR REPLACE INTO meta VALUES ('epochs', ?)", (encode(kept),)
@@ -190,8 +191,8 @@ class SqliteLedger:
         self._stored_epochs, self._has_detached = kept, has_detached
 
     def sync(self) -> None:
-        """Have everything that was appended on the disk."""
-        # A commit in this mode syncs SQLite's own log, and so all that stands in it before.
+        """Flush all appended entries to disk."""
+        # A commit in this mode syncs SQLite's WAL, including all earlier commits.
         self._database.execute("PRAGMA synchronous=FULL")
         try:
             self._database.execute(
@@ -201,18 +202,18 @@ class SqliteLedger:
             self._database.execute("PRAGMA synchronous=NORMAL")
 
     def read(self, first: int, limit: int) -> Sequence[Entry]:
-        """Up to ``limit`` entries from sequence number ``first`` on.
+        """Return up to ``limit`` entries, starting at sequence number ``first``.
 
         Raises:
-            LedgerDamaged: they are in an archive that is missing or damaged; so with all that reads.
+            LedgerDamaged: An archive is missing or corrupt. All other read methods can raise this too.
         """
         return [self._decode(row.entry) for row in self._rows(first, limit)]
 
     def read_rows(self, first: int, limit: int) -> list[tuple[int, bytes, bytes, int]]:
-        """Up to ``limit`` rows from number ``first`` on, as they are kept.
+        """Return up to ``limit`` undecoded rows, starting at entry ``first``.
 
-        Each is the number, the encoded entry, its chain digest, and the Unix milliseconds of its
-        receipt.
+        Each row has the number, the encoded entry, the chain digest and the receipt time in Unix
+        milliseconds.
         """
         rows = self._rows(first, limit)
         return [(row.number, row.entry, row.chain, row.received_ms) for row in rows]
@@ -224,7 +225,7 @@ class SqliteLedger:
             raise LedgerDamaged(f"{self._path}: {error}") from None
 
     def chain_at(self, number: int) -> bytes | None:
-        """The chain digest after entry ``number``; None where there is no such entry."""
+        """Return the chain digest after entry ``number``, or None if the ledger lacks that entry."""
         begins = self.begins
         if number == begins[0]:
             return begins[1]
@@ -233,15 +234,15 @@ class SqliteLedger:
 
     @property
     def begins(self) -> tuple[int, bytes]:
-        """The entry after which it begins, and the chain digest there: no entry, for most."""
+        """The entry number after which this ledger starts, usually 0, and the chain digest at that point."""
         row = self._database.execute("SELECT value FROM meta WHERE name='begins'").fetchone()
         return (0, self._genesis.cluster) if row is None else decode(row[0], tuple[int, bytes])
 
     def begin_after(self, head: tuple[int, bytes], kept: Kept) -> None:
-        """Have this empty ledger go on after ``head``, whose epochs are ``kept``.
+        """Make this empty ledger start after ``head``, with the epoch state ``kept``.
 
         Raises:
-            ValueError: it has entries.
+            ValueError: The ledger is not empty.
         """
         if self.head[0]:
             raise ValueError(f"{self._path}: it goes on after entry {self.head[0]}")
@@ -254,52 +255,52 @@ class SqliteLedger:
         self._epochs, self._stored_epochs = Epochs(self._committee, head=head, kept=kept), kept
 
     def archive(self, last: int) -> bool:
-        """Move the oldest entries out of the file, if there are enough of them up to ``last``.
+        """Archive the oldest entries if there are enough up to ``last``. Return whether it did.
 
-        One archive at a time, so that nobody waits for long; whether there was one.
+        It writes one archive per call, so that it does not block for long.
 
         Raises:
-            OSError, sqlite3.Error: the disk takes no more; nothing was moved.
+            OSError, sqlite3.Error: The write failed, and nothing was moved.
         """
         return shelving.archive(self._shelf, self.begins[0], last)
 
     def forget(self, most: int) -> int:
-        """Keep the ``most`` newest archives; how many entries have gone with the others.
+        """Delete all but the newest ``most`` archives. Return the number of entries deleted.
 
-        For whoever need not keep them: the ledger then begins after what is gone.
+        Use this only if the full history is not needed. The ledger then starts after the deleted entries.
         """
         return shelving.forget(self._shelf, most)
 
     @property
     def path(self) -> Path:
-        """The file."""
+        """The path of the SQLite file."""
         return self._path
 
     @property
     def head(self) -> tuple[int, bytes]:
-        """Sequence number and chain digest of the last entry; ``(0, cluster)`` when empty."""
+        """Sequence number and chain digest of the last entry, or ``(0, cluster)`` if the ledger is empty."""
         return self._epochs.head
 
     @property
     def epochs(self) -> Epochs:
-        """Whose signatures count, by epoch, as far as this ledger goes."""
+        """The epochs up to this ledger's head, which determine the valid keys."""
         return self._epochs
 
-    # --- reading it whole ----------------------------------------------------------------------
+    # --- reading the whole ledger -----------------------------------------------------------------
 
     @property
     def genesis(self) -> Genesis:
-        """The constitution this ledger begins with."""
+        """The genesis of this ledger's cluster."""
         return self._genesis
 
     def read_all(self, first: int = 1) -> Iterator[Entry]:
-        """Every entry from number ``first`` on, in order."""
+        """Yield all entries in order, starting at entry ``first``."""
         for entry, _ in self.read_stamped(first):
             yield entry
 
     def read_stamped(self, first: int = 1) -> Iterator[tuple[Entry, int]]:
-        """Every entry from number ``first`` on with the Unix milliseconds of its receipt."""
-        # In pages: whoever reads may append meanwhile.
+        """Yield all entries, starting at ``first``, each with its receipt time in Unix milliseconds."""
+        # Read in pages, so that the caller may append while iterating.
         while rows := self._rows(first, 256):
             for row in rows:
                 yield self._decode(row.entry), row.received_ms
@@ -308,18 +309,18 @@ class SqliteLedger:
     # --- entries after a gap ---------------------------------------------------------------------
 
     def next_detached(self, first: int) -> Row | None:
-        """Return the first entry from number ``first`` on that waits behind a gap. It is not verified."""
+        """Return the first detached entry whose number is at least ``first``. It is not verified."""
         return gaps.next_detached(self._database, first) if self._has_detached else None
 
     # --- the seal --------------------------------------------------------------------------------
 
     def keep_seal(self, seal: Seal) -> None:
-        """Keep a quorum's word that the ledger ends at its head; replaces an older one."""
+        """Store the quorum's seal of the ledger's head, replacing any older seal."""
         self._database.execute("INSERT OR REPLACE INTO meta VALUES ('seal', ?)", (encode(seal),))
 
     @property
     def seal(self) -> Seal | None:
-        """The newest seal, which may be older than the head."""
+        """The newest seal, which may be for an entry before the head."""
         row = self._database.execute("SELECT value FROM meta WHERE name='seal'").fetchone()
         return None if row is None else decode(row[0], Seal)
 
@@ -329,10 +330,10 @@ class SqliteLedger:
 
 
 def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
-    """The existing ledger in a file, with the genesis that it names itself: trust nothing yet.
+    """Open an existing ledger with the genesis that is stored in it. That genesis is not verified.
 
     Raises:
-        LedgerDamaged: the file is missing, or is no ledger.
+        LedgerDamaged: The file is missing or is not a ledger.
     """
     if not path.is_file():
         raise LedgerDamaged(f"{path}: there is no ledger here")
@@ -349,12 +350,12 @@ def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
 
 
 def read_received(path: Path, first: int, limit: int = 256) -> list[tuple[Entry, int]]:
-    """Entries from number ``first`` on with their receipt stamps (CLOCK_MONOTONIC ns).
+    """Return entries, starting at ``first``, with their receipt times (CLOCK_MONOTONIC, in ns).
 
-    For whoever watches the ledger that another process writes: opens it read-only for this look.
+    The file is opened read-only for this call, so another process may be writing the ledger.
 
     Raises:
-        sqlite3.Error: there is no ledger yet, or it cannot be read.
+        sqlite3.Error: The ledger does not exist yet or cannot be read.
     """
     with looking_at(path) as (_, shelf):
         return [(decode(row.entry, Entry), row.received_ns) for row in shelf.rows(first, limit)]

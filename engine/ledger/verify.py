@@ -1,4 +1,4 @@
-"""The offline verifier: trusts nothing but the public keys it is given (pure)."""
+"""The offline ledger verifier, which trusts only the public keys that it is given. No I/O."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -14,25 +14,24 @@ from engine.vocabulary import AuthorId, Entry, Submission
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What was verified; that there is one says that all of it holds."""
+    """The result of a successful verification. A failed one raises an exception instead."""
 
     cluster: bytes
     entries: int
     chain: bytes
     submissions: tuple[tuple[int, Submission], ...]
-    """The sequence number and submission of everything that counts, in order, duplicates left
-    out: what the council folds over."""
+    """All submissions with their sequence numbers, in order and deduplicated: the state machine's input."""
     sealed: bool
-    """Whether a quorum said that the ledger ends there."""
+    """Whether a quorum has confirmed where the ledger ends."""
     constitutions: tuple[Genesis, ...]
-    """The genesis, and the charter of every epoch that the ledger itself ordered."""
+    """The genesis and the configuration of every later epoch in the ledger."""
 
 
 def verify_genesis(genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes]) -> None:
-    """Check that everyone whom ``genesis`` names has the key that is trusted.
+    """Check that every member of ``genesis`` has its trusted key.
 
     Raises:
-        Unproven: somebody has not.
+        Unproven: A key is untrusted or shared, or the number of agents is wrong.
     """
     for author, key in genesis.author_keys().items():
         if author not in trusted_keys:
@@ -46,28 +45,28 @@ def verify_genesis(genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes]) -> 
 
 
 class Verification:
-    """Checks a whole ledger entry by entry, so that none of them has to stay in memory."""
+    """Verifies a ledger one entry at a time, so that it need not fit in memory."""
 
     def __init__(
         self, genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes], verifier: Verifier
     ) -> None:
-        """Begin at ``genesis``.
+        """Start at ``genesis``.
 
         Raises:
-            Unproven: somebody whom it names has another key than the trusted one.
+            Unproven: A member of the genesis does not have its trusted key.
         """
         verify_genesis(genesis, trusted_keys)
         self._cluster = genesis.cluster
         self._verifier = verifier
         self._clients = ClientTable()
         self.epochs = Epochs(Committee(genesis, verifier))
-        """Whose signatures count, as far as the ledger has come."""
+        """The epochs so far, which determine the valid keys."""
 
     def take(self, entry: Entry) -> Sequence[Submission]:
-        """Check the next entry; what counts in it, duplicates left out.
+        """Verify the next entry and return its submissions, without duplicates.
 
         Raises:
-            Unproven: something does not hold; says what, and at which entry.
+            Unproven: A check failed. The message gives the entry and the reason.
         """
         number, committee = self.epochs.head[0] + 1, self.epochs.committee
         if entry.sequence_number != number:
@@ -82,10 +81,10 @@ class Verification:
         return self._clients.fresh(entry)
 
     def end(self, seal: Seal | None, *, require_seal: bool = True) -> Report:
-        """Check that the ledger ends here; the report is without submissions.
+        """Verify that the ledger ends here, and return a report without the submissions.
 
         Raises:
-            Unproven: it may not.
+            Unproven: The seal is missing or invalid, so the ledger may be truncated.
         """
         number, chain = self.epochs.head
         if seal is None and require_seal:
@@ -105,13 +104,13 @@ def verify_ledger(
     *,
     require_seal: bool = True,
 ) -> Report:
-    """Check a whole ledger: genesis, numbers, commit certificates, signatures, chain, seal.
+    """Verify a whole ledger: genesis, numbering, commit certificates, signatures, chain and seal.
 
-    Without a seal nothing says that the tail is complete: only with ``require_seal`` off is that
-    let pass, and the report tells.
+    Without a seal, the ledger may be truncated. That is accepted only if ``require_seal`` is False,
+    and the report then shows it.
 
     Raises:
-        Unproven: something does not hold; says what, and at which entry.
+        Unproven: A check failed. The message gives the entry and the reason.
     """
     checked = Verification(genesis, trusted_keys, verifier)
     found = [(entry.sequence_number, it) for entry in entries for it in checked.take(entry)]
@@ -120,7 +119,7 @@ def verify_ledger(
 
 
 def _verify_seal(seal: Seal, epochs: Epochs, verifier: Verifier) -> None:
-    """Check the seal; one at a boundary may be of either epoch, as a quorum of either was there."""
+    """Verify the seal. At an epoch boundary, a quorum of either epoch may have signed it."""
     number, chain = epochs.head
     *older, newest = epochs.constitutions
     if older and newest.base[0] == number:

@@ -1,1 +1,1 @@
-"""Processes: how they are started, kept running, tied to their parent, and told apart."""
+"""Process management: starting, supervising, locking and tying children to their parent."""

@@ -1,4 +1,4 @@
-"""Waits while a disk is full, so that a process neither ends half way nor does what it cannot keep."""
+"""Waiting for free disk space, so that a process neither crashes nor acts on data it cannot persist."""
 
 import asyncio
 import errno
@@ -13,13 +13,13 @@ from engine.files import FULL_BYTES
 
 LOOK_EVERY_S = 1.0
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
-"""What a write says where there is no room: on the disk, for this user, or in this file."""
+"""The errors of a write that has no space: disk full, quota exceeded or file too large."""
 
 log = structlog.get_logger()
 
 
 def free_bytes(folder: Path) -> int:
-    """What this user may still write there."""
+    """Return the bytes that this user can still write on the file system of ``folder``."""
     found = os.statvfs(folder)
     return found.f_bavail * found.f_frsize
 
@@ -31,7 +31,7 @@ def _is_full(error: OSError | sqlite3.Error) -> bool:
 
 
 class RetriedWrites:
-    """Writes of whole files that must not stop their caller, and are repeated until they succeed."""
+    """Whole-file writes that must not fail their caller, and are retried until they succeed."""
 
     def __init__(self) -> None:
         self._failed: dict[str, Callable[[], None]] = {}
@@ -56,35 +56,35 @@ class RetriedWrites:
 
 
 class Room:
-    """The disk under one folder."""
+    """Delays writes to one directory while its disk is full."""
 
     def __init__(self, folder: Path, free: Callable[[Path], int] = free_bytes) -> None:
         self._folder = folder
         self._free = free
         self.is_there = True
-        """False while somebody waits for it."""
+        """Whether the disk has space. False while a write is waiting for it."""
 
     async def appears(self) -> None:
-        """Return at once while there is room, else as soon as there is."""
+        """Wait until the disk has enough free space."""
         if self._free(self._folder) >= FULL_BYTES:
             return
         self._say("too little is free")
-        # Other people's files: there is no event of ours to wait for.
+        # Poll, because other processes free the space and there is no event to wait for.
         while self._free(self._folder) < FULL_BYTES:  # noqa: ASYNC110
             await asyncio.sleep(LOOK_EVERY_S)
         self._found()
 
     async def write(self, writing: Callable[[], None]) -> None:
-        """Have ``writing`` done, which leaves nothing behind when it fails, once there is room.
+        """Wait for free space, then call ``writing``, which must leave nothing behind if it fails.
 
         Raises:
-            OSError, sqlite3.Error: it failed for another reason.
+            OSError, sqlite3.Error: The write failed for a reason other than a full disk.
         """
         await self.appears()
         await self.finish(writing)
 
     async def finish(self, writing: Callable[[], None]) -> None:
-        """Like ``write``, for work that has begun: the first attempt may use the reserved space."""
+        """Call ``writing`` at once, which may use the reserved space, and retry while the disk is full."""
         while True:
             try:
                 writing()

@@ -1,4 +1,4 @@
-"""What one child of the engine alone is given: orders in a file of its own, and secrets."""
+"""Configuration files and secrets that only one child process of the engine receives."""
 
 import os
 from collections.abc import Generator, Iterable
@@ -15,16 +15,16 @@ Orders = TypeVar("Orders", bound=msgspec.Struct)
 
 
 def leave_orders(path: Path, orders: msgspec.Struct) -> None:
-    """Say what a child is to do, from its next start on."""
+    """Write a child's configuration, which takes effect at its next start."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     replace_file(path, msgspec.json.encode(orders), mode=PRIVATE)
 
 
 def orders_in(path: Path, kind: type[Orders]) -> Orders:
-    """What a child is to do.
+    """Read a child's configuration.
 
     Raises:
-        Malformed: nobody has said so, or the file is wrong.
+        Malformed: The file is missing or invalid.
     """
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)
@@ -35,10 +35,10 @@ def orders_in(path: Path, kind: type[Orders]) -> Orders:
 
 
 def secret_in(path: Path, called: str, *, may_be_missing: bool = False) -> str:
-    """What the file ``path`` holds, which errors speak of as a ``called``.
+    """Read the secret in ``path``. Error messages refer to it as ``called``.
 
     Raises:
-        Malformed: others can read it, or we cannot.
+        Malformed: The file is readable by other users, or cannot be read.
     """
     try:
         if path.stat().st_mode & 0o077:
@@ -52,7 +52,7 @@ def secret_in(path: Path, called: str, *, may_be_missing: bool = False) -> str:
 
 @contextmanager
 def withheld(variables: Iterable[str]) -> Generator[dict[str, str]]:
-    """Take ``variables`` out of this process's environment while it has children; gives those that were there."""
+    """Temporarily remove ``variables`` from the environment that children inherit, and yield their values."""
     kept = {name: os.environ.pop(name) for name in variables if name in os.environ}
     try:
         yield kept

@@ -1,8 +1,8 @@
-"""An event loop that serves few sockets in one turn, so that no crowd delays what the clock has due.
+"""An event loop that serves only a few sockets per iteration, so that many clients cannot delay timers.
 
-asyncio takes everything that is ready before it looks at its timers again: a thousand screens that
-speak in one moment would hold up the engine for thirty milliseconds. The kernel hands out what is
-ready in turn, so that taking a few at a time starves nobody.
+asyncio handles all ready sockets before it checks its timers again, so a thousand UI clients that
+send at once would stall the engine for 30 ms. The kernel returns ready sockets round-robin, so no
+socket is starved.
 """
 
 import asyncio
@@ -15,25 +15,25 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 SOCKETS_A_TURN = 8
-"""Some 30 us each, and 1 ms for one that means harm: timers wait for no longer than that."""
+"""A socket takes about 30 us, or 1 ms with a malicious client. This limit bounds the delay of timers."""
 
 
 class FewAtATime(selectors.EpollSelector):
-    """The usual selector, that tells of at most ``SOCKETS_A_TURN`` sockets at once."""
+    """An epoll selector that returns at most ``SOCKETS_A_TURN`` sockets per call."""
 
     def __init__(self) -> None:
         super().__init__()
-        # The same epoll instance by another descriptor: the parent's own object is private.
+        # Duplicate the epoll descriptor, because the base class's epoll object is private.
         self._same = select.epoll.fromfd(os.dup(self.fileno()))
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        """Sockets that are ready, and what for; an empty list after ``timeout`` seconds."""
+        """Return the ready sockets with their events, or an empty list after ``timeout`` seconds."""
         wait_s = None if timeout is None else max(timeout, 0.0)
         keys = self.get_map()
         found = []
         for descriptor, ready in self._same.poll(wait_s, SOCKETS_A_TURN):
             key = keys[descriptor]
-            # An error or a hang-up (neither bit) wakes readers and writers.
+            # An error or a hang-up sets neither bit, and wakes both readers and writers.
             events = (selectors.EVENT_WRITE if ready & ~select.EPOLLIN else 0) | (
                 selectors.EVENT_READ if ready & ~select.EPOLLOUT else 0
             )
@@ -42,13 +42,13 @@ class FewAtATime(selectors.EpollSelector):
         return found
 
     def close(self) -> None:
-        """Let go of the descriptors."""
+        """Close both epoll descriptors."""
         self._same.close()
         super().close()
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
-    """``asyncio.run`` with short turns."""
+    """Run ``main`` like ``asyncio.run``, but with a limit on the sockets served per iteration."""
     with asyncio.Runner(loop_factory=_loop) as runner:
         return runner.run(main)
 

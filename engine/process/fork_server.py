@@ -1,11 +1,11 @@
-"""Processes that begin with their imports done: forked from one that did them once.
+"""A fork server that starts Python processes with their imports already done.
 
-Most of what a new agent costs is reading its code, and several that come back at once would starve
-the very incident they come back for. So a fork server imports that code, and whoever would run one
-of our own Python commands has it forked from there.
+Imports are most of an agent's startup cost, and several agents restarting at once would take CPU
+from the incident that they are needed for. The fork server imports the code once, and our own
+Python commands are forked from it.
 
-``multiprocessing`` has a fork server too, but each of its children keeps it alive: a killed engine
-would leave its swarm behind. This one dies with its owner, and its children die with it.
+The fork server in ``multiprocessing`` is kept alive by its children, so a killed engine would leave
+its swarm running. This one exits with its owner, and its children exit with it.
 """
 
 import asyncio
@@ -28,24 +28,24 @@ from setproctitle import setproctitle
 from engine.process.parent_watch import dying_with
 
 CODE = Path(__file__).resolve().parents[2]
-"""Where ``python -m engine…`` finds the code, installed or checked out."""
+"""The directory from which ``python -m engine…`` finds the code, whether installed or checked out."""
 PASSED = 3
-"""The descriptor under which a child finds what it was given beside its standard streams."""
+"""The number of the extra file descriptor that a child can receive besides its standard streams."""
 MAX_REQUEST_BYTES = 32 << 10
 _NUMBER = 8
-"""Bytes of each number that the server tells of a child: first its id, then how it ended."""
+"""Size of each integer that the server reports for a child: first its PID, then its exit code."""
 
 
 def python(module: str, *arguments: str) -> tuple[str, ...]:
-    """The command that runs one of our own modules."""
+    """Return the command line that runs one of our own modules."""
     return (sys.executable, "-m", module, *arguments)
 
 
 class Forked:
-    """A child of a fork server; to the server's owner what ``asyncio.subprocess`` would give."""
+    """A child of a fork server, with the same interface as an ``asyncio.subprocess`` process."""
 
     def __init__(self, told: int, stdin: int) -> None:
-        """Hear of it on the pipe ``told``, and hold the other end of its standard input."""
+        """Read the child's PID and exit code from the pipe ``told``. ``stdin`` writes to its standard input."""
         loop = asyncio.get_running_loop()
         self.pid = 0
         self.stdin = os.fdopen(stdin, "wb", buffering=0)
@@ -64,35 +64,35 @@ class Forked:
         self.stdin.close()
         if not self.pid:
             self.begun.set_exception(ChildProcessError("the fork server has ended"))
-        # Silence means that the server has gone, and that the kernel has ended its children.
+        # End of file means that the server has exited and the kernel has killed its children.
         code = int.from_bytes(number, sys.byteorder, signed=True) if number else -signal.SIGKILL
         self._ended.set_result(code)
 
     @property
     def returncode(self) -> int | None:
-        """Its exit code, or below zero the signal that ended it; None while it runs."""
+        """The exit code, or the negated signal number if it was killed. None while the process runs."""
         return self._ended.result() if self._ended.done() else None
 
     async def wait(self) -> int:
-        """Wait until it has ended, and say how, like ``returncode``."""
+        """Wait until the process has exited, and return its ``returncode``."""
         return await asyncio.shield(self._ended)
 
     def send_signal(self, number: int) -> None:
-        """Send it a signal; nothing happens when it is gone."""
+        """Send a signal to the process. Do nothing if it has exited."""
         if self.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, number)
 
     def kill(self) -> None:
-        """End it at once."""
+        """Kill the process with SIGKILL."""
         self.send_signal(signal.SIGKILL)
 
 
 class ForkServer:
-    """One fork server, as its owner sees it."""
+    """The owner's handle on one fork server."""
 
     def __init__(self, *modules: str) -> None:
-        """Nothing runs until the first start; then the server imports ``modules``."""
+        """Prepare a server that imports ``modules``. It is launched on the first call to ``start``."""
         self._modules = modules
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -102,7 +102,8 @@ class ForkServer:
             self._process = subprocess.Popen(
                 [sys.executable, "-m", "engine.process.fork_server", *self._modules],
                 cwd=CODE,
-                # Only a process of one thread can be forked safely, and numpy would begin more.
+                # Only a single-threaded process can be forked safely, and numpy would start
+                # threads.
                 env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
                 stdin=its.fileno(),
                 preexec_fn=dying_with(os.getpid()),
@@ -110,17 +111,17 @@ class ForkServer:
             )
 
     async def start(self, argv: Sequence[str], output: int, passed: int | None = None) -> Forked:
-        """Run the Python command ``argv``, a script or ``-m`` and a module, as a child.
+        """Fork a child that runs the Python command ``argv``, which is a script or ``-m`` and a module.
 
-        Called in the main thread: it is what the kernel ties the server to.
+        Call this in the main thread, because the kernel ties the server's life to the calling thread.
 
         Args:
-            argv: the command, which begins with this interpreter.
-            output: the descriptor that it writes both its streams to.
-            passed: another descriptor for it, which it finds as ``PASSED``.
+            argv: The command, starting with this interpreter.
+            output: The descriptor for the child's stdout and stderr.
+            passed: An extra descriptor, which the child receives as ``PASSED``.
 
         Raises:
-            OSError: the server has ended; the next call begins another.
+            OSError: The server has exited. The next call starts a new one.
         """
         if self._process is None or self._process.poll() is not None:
             self.close()
@@ -152,7 +153,7 @@ class ForkServer:
         return child
 
     def close(self) -> None:
-        """End the server, and with it whatever children are left."""
+        """Kill the server and all its remaining children."""
         if self._process is not None:
             self._control.close()
             self._process.kill()
@@ -160,10 +161,11 @@ class ForkServer:
 
 
 def main() -> None:
-    """Import the modules that the command line names; then fork whenever standard input asks."""
+    """Import the modules given as arguments, then fork a child for each request on standard input."""
     for module in sys.argv[1:]:
         importlib.import_module(module)
-    # What is there by now is shared with all children, for as long as no collector touches it.
+    # Existing objects stay shared with all children as long as the garbage collector does not touch
+    # them.
     gc.collect()
     gc.freeze()
     folder, arguments = _serve(socket.socket(fileno=sys.stdin.fileno()))
@@ -178,12 +180,12 @@ def main() -> None:
 
 
 def _serve(owner: socket.socket) -> tuple[str, list[str]]:
-    """Fork until the owner has gone. Returns in each child: in which folder it is to run what."""
+    """Fork on request until the owner exits. In each child, return its working directory and arguments."""
     me = os.getpid()
     selector = selectors.DefaultSelector()
     selector.register(owner, selectors.EVENT_READ)
     children: dict[int, tuple[int, int]] = {}
-    """By pidfd: its id, and the pipe that tells of it."""
+    """By pidfd: the child's PID and its status pipe."""
     while True:
         for key, _ in selector.select():
             if key.fd in children:
@@ -218,7 +220,7 @@ def _serve(owner: socket.socket) -> tuple[str, list[str]]:
 
 
 def _take(stdin: int, output: int, passed: int | None = None) -> None:
-    """Put what a child was given where it looks for it."""
+    """Move the descriptors that a child received to the numbers at which it expects them."""
     os.dup2(stdin, 0)
     os.dup2(output, 1)
     os.dup2(output, 2)

@@ -1,13 +1,16 @@
-"""Python's collector of cycles, for processes that live long and read much telemetry."""
+"""Garbage collector tuning for long-running processes that handle much telemetry."""
 
 import gc
 
 YOUNG, MIDDLE, OLD = 50_000, 20, 50
-"""Objects before a look, and looks before a deeper one: telemetry comes by the thousand and has no cycles.
-With Python's own figures a tenth of an agent's work was to look for some."""
+"""Collection thresholds for the three generations.
+
+Telemetry creates thousands of objects without cycles. With Python's defaults, collection took a
+tenth of an agent's CPU time.
+"""
 
 
 def look_seldom() -> None:
-    """Never look again at what is there now, and seldom at what comes."""
+    """Exclude all existing objects from garbage collection, and collect new ones less often."""
     gc.freeze()
     gc.set_threshold(YOUNG, MIDDLE, OLD)

@@ -1,4 +1,4 @@
-"""Process trees in ``/proc``, and whether a signal has stopped them (a shell)."""
+"""Process trees in ``/proc``, and detection of processes that a signal has stopped."""
 
 import contextlib
 from collections.abc import Iterator
@@ -8,11 +8,11 @@ __all__ = ["is_halted", "is_stopped", "tree_of"]
 
 PROC = Path("/proc")
 MAX_PROCESSES = 256
-"""Of one tree."""
+"""Maximum number of processes that are visited in one tree."""
 
 
 def is_halted(first: int, proc: Path = PROC) -> bool:
-    """Check whether all processes that do the work under ``first`` are stopped; a parent only waits."""
+    """Check whether all leaf processes of the tree at ``first`` are stopped. Parents are assumed to just wait."""
     workers = [pid for pid, is_parent in tree_of(first, proc) if not is_parent]
     return bool(workers) and all(is_stopped(it, proc) for it in workers)
 
@@ -20,7 +20,7 @@ def is_halted(first: int, proc: Path = PROC) -> bool:
 def is_stopped(pid: int, proc: Path = PROC) -> bool:
     """Check whether a signal has stopped a process."""
     try:
-        # Its name is any bytes, and may end within a letter.
+        # Read bytes: the process name may be truncated in the middle of a UTF-8 character.
         stat = (proc / str(pid) / "stat").read_bytes()
     except OSError:
         return False

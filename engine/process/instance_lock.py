@@ -1,7 +1,7 @@
-"""One process at a time for one folder: who comes second waits for the first to end.
+"""An exclusive lock on a directory, so that only one process uses it. A second process waits.
 
-Two processes with one key could vote twice, act twice, or write one ledger twice. Where a service
-manager replaces a process, the new one may be there before the old one is quite gone.
+Two processes with the same key could vote twice, act twice or both write one ledger. A service
+manager may start a replacement before the old process has fully exited.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ __all__ = ["holder_of", "is_taken", "move_in", "stay_alone", "take"]
 
 
 def is_taken(folder: Path) -> bool:
-    """Whether a process lives that has ``folder`` to itself; asks without taking it."""
+    """Check whether a process holds the lock on ``folder``, without acquiring it."""
     try:
         descriptor = os.open(folder / "lock", os.O_RDONLY)
     except OSError:
@@ -37,7 +37,7 @@ def is_taken(folder: Path) -> bool:
 
 
 def holder_of(folder: Path) -> int:
-    """The process that has ``folder`` to itself; 0 where the kernel does not say (proc(5), ``locks``)."""
+    """Return the PID that holds the lock on ``folder``, or 0 if ``/proc/locks`` does not show one (proc(5))."""
     try:
         number = (folder / "lock").stat().st_ino
         rows = Path("/proc/locks").read_text().splitlines()
@@ -48,7 +48,7 @@ def holder_of(folder: Path) -> int:
 
 
 def take(folder: Path) -> bool:
-    """Lock ``folder`` for as long as this process lives; False where another one has it."""
+    """Lock ``folder`` for the life of this process. Return False if another process holds the lock."""
     descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -59,10 +59,10 @@ def take(folder: Path) -> bool:
 
 
 async def stay_alone(folder: Path, who: str, within_s: float = 0.0) -> None:
-    """Lock ``folder`` for as long as this process lives, waiting for whoever has it now.
+    """Lock ``folder`` for the life of this process, waiting for the current holder to exit.
 
     Raises:
-        Malformed: somebody still had it after ``within_s``.
+        Malformed: Another process still held the lock after ``within_s``.
     """
     deadline = asyncio.get_running_loop().time() + within_s
     told = False
@@ -72,12 +72,12 @@ async def stay_alone(folder: Path, who: str, within_s: float = 0.0) -> None:
         if not told:
             log.warning("waits_for_predecessor", folder=str(folder), at_most_s=within_s)
             told = True
-        # Another process's lock: there is no event of ours to wait for.
+        # Poll, because another process holds the lock and there is no event to wait for.
         await asyncio.sleep(LOOK_EVERY_S)
 
 
 async def move_in(folder: Path, who: str, within_s: float = 0.0) -> None:
-    """Begin as the one ``who`` of a run: with its log, and ``folder`` to itself as ``stay_alone`` has it."""
+    """Set up logging for the process ``who``, then create ``folder`` and lock it with ``stay_alone``."""
     log_to_stderr(who)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     await stay_alone(folder, who, within_s)

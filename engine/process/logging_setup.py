@@ -1,4 +1,4 @@
-"""Diagnostics of our own processes: structured lines on stderr or in a file, never on stdout."""
+"""Logging setup for our own processes: structured lines on stderr or in a file, never on stdout."""
 
 import logging
 import sys
@@ -12,24 +12,24 @@ import structlog
 from structlog.typing import EventDict, Processor
 
 _file: ContextVar[TextIO | None] = ContextVar("_file", default=None)
-"""Where this task logs to, if not to stderr: runs side by side in one process each have a file."""
+"""This task's log file, or None for stderr. Instances that share one process each have their own."""
 _plain_text: ContextVar[bool] = ContextVar("_plain_text", default=False)
 _FOR_PROGRAMS = frozenset({"epoch_begins"})
-"""Events that plain text leaves out. A node logs every past epoch again at each change of the fleet."""
+"""Events that are omitted from plain-text logs. A node logs every past epoch at each fleet change."""
 
 _TRACEBACKS = structlog.processors.ExceptionRenderer(
     structlog.tracebacks.ExceptionDictTransformer(show_locals=False)
 )
-"""Where it went wrong, and never with what: that may be somebody's settings."""
+"""Render tracebacks without local variables, which may contain the user's settings."""
 
 
 def log_to_stderr(process: str) -> None:
-    """Write every event as one JSON line, with the name of this process, to what its parent keeps."""
+    """Log each event to stderr as one JSON line that includes the name ``process``."""
     _log_as(process)
 
 
 def log_plain_text() -> None:
-    """Have ``log_to_stderr`` write lines for people instead of JSON, in this process."""
+    """Make ``log_to_stderr`` write human-readable lines instead of JSON in this process."""
     _plain_text.set(True)
 
 
@@ -41,13 +41,14 @@ def _plain_line(_logger: object, level: str, event: EventDict) -> str:
     at = event.pop("timestamp")
     details = ", ".join(f"{key} {value}" for key, value in event.items() if key != "process")
     line = f"{at} {level}: {name}{f': {details}' if details else ''}"
-    # Values can come from other machines: a terminal must not interpret them.
+    # Values can come from other machines, so remove control characters that a terminal would
+    # interpret.
     return "".join(it if it.isprintable() else " " for it in line)
 
 
 @contextmanager
 def logging_to(path: Path, process: str) -> Generator[None]:
-    """The same into a file, for a task whose terminal belongs to somebody else."""
+    """Log to the file ``path`` within this context, for a task that does not own the terminal."""
     before = _file.get()
     with path.open("a", buffering=1) as file:
         _log_as(process)
@@ -60,7 +61,7 @@ def logging_to(path: Path, process: str) -> Generator[None]:
 
 
 class _AsFarAsThereIsRoom:
-    """A file that takes what it can: no process ends because the disk under its log is full."""
+    """A log destination that ignores write errors, so that a full disk does not crash the process."""
 
     def write(self, text: str) -> int:
         with suppress(OSError):

@@ -1,7 +1,8 @@
-"""What ties a process to the one that started it: neither outlives the other's wish.
+"""Ties a child process to its parent, so that it exits when the parent dies or asks it to stop.
 
-A child is tied twice: the kernel ends it when its parent dies (PR_SET_PDEATHSIG), and its standard
-input is a pipe whose end it can watch. A request to stop is the end of that pipe, or SIGTERM.
+There are two mechanisms. The kernel kills the child when its parent dies (PR_SET_PDEATHSIG), and
+the child's standard input is a pipe that it watches for end of file. Closing that pipe or sending
+SIGTERM requests a stop.
 """
 
 import asyncio
@@ -14,38 +15,37 @@ from collections.abc import Callable
 
 _PR_SET_PDEATHSIG = 1
 _LIBC = ctypes.CDLL(None, use_errno=True)
-"""Loaded here and not between fork and exec, where another thread may hold the loader's lock."""
+"""Loaded at import, because between fork and exec another thread may hold the loader's lock."""
 
 
 def dying_with(parent: int, death_signal: int = signal.SIGKILL) -> Callable[[], None]:
-    """What a child of ``parent`` runs before its program, to be sent ``death_signal`` when that ends.
+    """Return a pre-exec function that makes the kernel send ``death_signal`` when ``parent`` exits.
 
-    Linux only (prctl(2)). The kernel watches the thread that forked: start children from the main
-    thread. A change of user clears the setting: change before.
+    Linux only (prctl(2)). The kernel watches the thread that forked, so start children from the
+    main thread. Changing the user clears the setting, so change it first.
     """
 
     def tie() -> None:
         _LIBC.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0)
         if os.getppid() != parent:
-            # It died before the kernel was asked: nobody would ever tell us.
+            # The parent died before the prctl call, so no signal would ever arrive.
             os._exit(1)
 
     return tie
 
 
 def lifeline_stdin(orphaned: asyncio.Event | None = None) -> asyncio.Event:
-    """An event that is set when this process shall stop: its parent is gone, or somebody asks.
+    """Return an event that is set when this process should stop.
 
-    Who has something to do without its parent gives ``orphaned``, which is set in the first case instead.
-
-    Standard input that ends says so where it is a pipe; SIGTERM, SIGINT and the end of its terminal
-    say so everywhere, also where there is no such pipe (a service manager gives ``/dev/null``). Must be
-    called inside a running loop, in the main thread.
+    It is set on SIGTERM, SIGINT or SIGHUP, and when standard input is a pipe that the parent
+    closes. Signals also work without such a pipe, as under a service manager that supplies
+    ``/dev/null``. If ``orphaned`` is given, a closed pipe sets that event instead. Call this in the
+    main thread, inside a running loop.
     """
     ended = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        # ``nohup`` has a process outlive its terminal.
+        # ``nohup`` ignores SIGHUP so that the process outlives its terminal. Respect that.
         if signal.getsignal(number) is not signal.SIG_IGN or number != signal.SIGHUP:
             loop.add_signal_handler(number, ended.set)
     descriptor = _pipe_from_parent()
@@ -69,7 +69,7 @@ def lifeline_stdin(orphaned: asyncio.Event | None = None) -> asyncio.Event:
 
 
 def _pipe_from_parent() -> int | None:
-    """Standard input, where it is something whose end means that the other side has gone."""
+    """Return the descriptor of standard input if it is a pipe or a socket, or else None."""
     try:
         descriptor = sys.stdin.fileno()
         mode = os.fstat(descriptor).st_mode

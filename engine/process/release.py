@@ -1,4 +1,4 @@
-"""Which release of the program a process runs, and starting anew with the one that is on disk now."""
+"""Identification of the running release, and restart into the release that is now on disk."""
 
 import hashlib
 import os
@@ -15,7 +15,7 @@ _asked: list[bool] = []
 
 
 def release_on_disk() -> str:
-    """A digest of the engine's source as it is installed now: another one for each release."""
+    """Return a digest of the engine's installed source code, which differs for each release."""
     digest = hashlib.sha256()
     for path in sorted((_ROOT / "engine").rglob("*.py")):
         digest.update(f"{path.relative_to(_ROOT)}\n".encode() + path.read_bytes())
@@ -24,7 +24,7 @@ def release_on_disk() -> str:
 
 @cache
 def release_running() -> str:
-    """The same as it was when this process first asked: at its start."""
+    """Return the source digest from the first call, which is made when the process starts."""
     return release_on_disk()
 
 
@@ -34,13 +34,13 @@ def version_running() -> str:
 
 
 def ask_to_start_anew() -> None:
-    """End this process as if it was asked to; whoever runs it then calls ``start_anew_if_asked``."""
+    """Send SIGTERM to this process, and mark it so that ``start_anew_if_asked`` restarts it after shutdown."""
     _asked.append(True)
     os.kill(os.getpid(), signal.SIGTERM)
 
 
 def start_anew_if_asked() -> None:
-    """Become a new process of the release that is on disk, with the same id, arguments and parent."""
+    """If a restart was requested, exec the release on disk with the same PID, arguments and parent."""
     if _asked:
         _start_anew()
 

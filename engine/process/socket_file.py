@@ -1,4 +1,4 @@
-"""Both ends of a socket file between the processes of one run."""
+"""Server and client helpers for the Unix sockets between an instance's processes."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine
@@ -9,9 +9,9 @@ from engine.files import PRIVATE, open_to_group
 from engine.paths import socket_name
 
 LINE_BYTES = 1 << 16
-"""As asyncio has it."""
+"""Maximum line length, the same as asyncio's default."""
 LEAVE_S = 5.0
-"""So long callers' tasks may clean up at the end: some have a tool to end."""
+"""Time that connection handlers get to clean up at shutdown. Some must stop a subprocess."""
 
 Attend = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Coroutine[None, None, None]]
 
@@ -20,14 +20,14 @@ Attend = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Coroutine[None, 
 async def serve_socket(
     path: Path, attend: Attend, limit: int = LINE_BYTES, *, shared: bool = False
 ) -> AsyncGenerator[None]:
-    """Have each caller at ``path`` attended to while the block lasts, and cut off at its end.
+    """Serve the Unix socket ``path`` with ``attend`` within this context, and disconnect clients on exit.
 
-    The socket is its owner's alone; ``shared`` opens it to the group that its folder is shared with.
+    Only the socket's owner can connect. ``shared`` also admits the group that shares its directory.
     """
     callers: set[asyncio.Task[None]] = set()
 
     def admit(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        # A task of ours: asyncio complains where one of its own is cancelled.
+        # Create the task ourselves, because asyncio logs an error if one of its own is cancelled.
         task = asyncio.create_task(attend(reader, writer))
         callers.add(task)
         task.add_done_callback(callers.discard)
@@ -54,10 +54,10 @@ async def serve_socket(
 async def call_socket(
     path: Path, limit: int = LINE_BYTES
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """A connection to whoever serves ``path``.
+    """Connect to the Unix socket ``path``.
 
     Raises:
-        OSError: nobody does.
+        OSError: No server is listening.
     """
     with socket_name(path) as name:
         return await asyncio.open_unix_connection(name, limit=limit)
@@ -66,7 +66,7 @@ async def call_socket(
 async def while_he_stays(
     work: Coroutine[None, None, object], leaving: Coroutine[None, None, object]
 ) -> None:
-    """Do ``work`` until it is done, or the caller's ``leaving`` is; what the work raises is raised."""
+    """Run ``work`` until it finishes or ``leaving`` reports a disconnect. Re-raise any error from ``work``."""
     tasks = asyncio.create_task(work), asyncio.create_task(leaving)
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

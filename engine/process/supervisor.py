@@ -1,7 +1,7 @@
-"""Keeps processes of the swarm running: restart with back-off, and nothing left behind.
+"""Supervision of the swarm's processes: restart with backoff, and shutdown without orphans.
 
-What to do is a pure decision (``next_delay_ms``); doing it is a thin asyncio shell. How a child is
-tied to us says ``engine.process.parent_watch``.
+The backoff is a pure function (``next_delay_ms``), and a thin asyncio layer applies it.
+``engine.process.parent_watch`` describes how a child is tied to its parent.
 """
 
 import asyncio
@@ -24,26 +24,26 @@ from engine.process.parent_watch import dying_with
 FIRST_DELAY_MS = 100
 MAX_DELAY_MS = 10_000
 STABLE_MS = 20_000
-"""A child that ran this long begins the back-off anew."""
+"""The backoff is reset after a child has run this long."""
 STOP_GRACE_S = 3.0
-"""Between the request to stop and SIGKILL."""
+"""Time between the request to stop and SIGKILL."""
 
 log = structlog.get_logger()
 
 
 class ProcessState(msgspec.Struct, frozen=True):
-    """One supervised process, for screens and for drills."""
+    """The status of one supervised process, for the UI and for drills."""
 
     name: str
     pid: int
-    """0 while it is down."""
+    """The PID, or 0 while the process is down."""
     restarts: int
     started_ms: int = 0
-    """Unix milliseconds of its newest start."""
+    """When the process last started, in Unix milliseconds."""
 
 
 def next_delay_ms(failures: int) -> int:
-    """How long to wait before the next start, after ``failures`` short lives in a row."""
+    """Return the delay before the next start, after ``failures`` consecutive early exits."""
     return 0 if failures == 0 else min(MAX_DELAY_MS, FIRST_DELAY_MS << min(failures - 1, 10))
 
 
@@ -60,10 +60,10 @@ class Child:
     failures: int = 0
     started_ns: int = 0
     started_ms: int = 0
-    """The same moment as a Unix time, for screens."""
+    """The start time in Unix milliseconds, for display."""
     task: asyncio.Task[None] | None = field(default=None, repr=False)
     outlives: bool = False
-    """Whether it goes on when we are killed, and sees to its end itself."""
+    """Whether the child keeps running if the supervisor is killed, and handles its own shutdown."""
 
 
 class Supervisor:
@@ -75,7 +75,7 @@ class Supervisor:
         on_change: Callable[[list[ProcessState]], None],
         forks: ForkServer | None = None,
     ) -> None:
-        """``on_change`` hears of every start and end; ``forks`` starts what runs Python as we do."""
+        """Call ``on_change`` on every start and exit. Use ``forks`` to start children with our own interpreter."""
         self._clock = clock
         self._on_change = on_change
         self._forks = forks
@@ -84,20 +84,20 @@ class Supervisor:
 
     @property
     def states(self) -> list[ProcessState]:
-        """All children as they are now."""
+        """The current status of all children."""
         return [
             ProcessState(child.name, _pid_of(child), child.restarts, child.started_ms)
             for child in self._children.values()
         ]
 
     def add(self, child: Child) -> None:
-        """Start ``child`` now and keep it running until ``stop``."""
+        """Start ``child`` now and keep it running until ``stop`` is called."""
         assert child.name not in self._children, f"{child.name} is supervised already"
         self._children[child.name] = child
         child.task = asyncio.create_task(self._keep(child), name=f"supervise {child.name}")
 
     async def retire(self, name: str) -> None:
-        """End the child ``name`` and keep it running no more; nothing when there is none."""
+        """Stop the child ``name`` and stop supervising it. Do nothing if there is no such child."""
         child = self._children.pop(name, None)
         if child is None:
             return
@@ -108,7 +108,7 @@ class Supervisor:
         self._on_change(self.states)
 
     def rename(self, name: str, new: str) -> None:
-        """Call the child ``name`` by another name from now on; nothing when there is none."""
+        """Rename the child ``name`` to ``new``. Do nothing if there is no such child."""
         child = self._children.pop(name, None)
         if child is not None:
             assert new not in self._children, f"{new} is supervised already"
@@ -117,12 +117,12 @@ class Supervisor:
             self._on_change(self.states)
 
     async def stop(self) -> None:
-        """End all children at once: ask, wait, then kill; none is left when this returns."""
+        """Stop all children in parallel with SIGTERM and then SIGKILL. None is left when this returns."""
         self._stopping = True
         tasks = [child.task for child in self._children.values() if child.task is not None]
         for task in tasks:
             task.cancel()
-        # A start that was interrupted half way ends its process itself before its task is over.
+        # A task that is cancelled during a start kills its own process before it finishes.
         await asyncio.gather(*tasks, return_exceptions=True)
         await asyncio.gather(*(end(child.process) for child in self._children.values()))
         self._on_change(self.states)
@@ -169,7 +169,7 @@ def _pid_of(child: Child) -> int:
 
 
 async def end(process: asyncio.subprocess.Process | Forked | None) -> None:
-    """End one process that we started: close its stdin and ask, wait, then kill."""
+    """Stop a process that we started: close its stdin, send SIGTERM, and kill it after the grace period."""
     if process is None or process.returncode is not None:
         return
     if process.stdin is not None:
@@ -178,7 +178,7 @@ async def end(process: asyncio.subprocess.Process | Forked | None) -> None:
         process.send_signal(signal.SIGTERM)
         await asyncio.wait_for(process.wait(), STOP_GRACE_S)
     except TimeoutError:
-        # It may have ended in this very moment.
+        # The process may have just exited.
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
@@ -187,12 +187,12 @@ async def end(process: asyncio.subprocess.Process | Forked | None) -> None:
 
 
 def write_states(states: list[ProcessState], path: Path) -> None:
-    """Write ``states`` as JSON, whole or not at all."""
+    """Atomically write ``states`` as JSON."""
     replace_file(path, msgspec.json.encode(states))
 
 
 def read_states(path: Path) -> dict[str, ProcessState]:
-    """The states in a file by name; empty while there is none."""
+    """Read the process states from ``path``, by name. Return an empty dict if the file is unreadable."""
     try:
         states = msgspec.json.decode(path.read_bytes(), type=list[ProcessState])
     except (OSError, msgspec.DecodeError):

@@ -1,7 +1,7 @@
-"""What becomes of a process when the terminal that it was started in is closed.
+"""Keeps a process running after its terminal is closed.
 
-Closing a window, or losing a connection, says nothing about what runs there: whoever shall outlive it
-goes on without, and what he would have said there is dropped.
+A closed window or a lost connection is not a request to stop. The process continues without the
+terminal, and its output is discarded.
 """
 
 import asyncio
@@ -13,23 +13,23 @@ __all__ = ["Terminal", "ends_with_terminal"]
 
 
 class Terminal:
-    """The terminal that this process was started in, and outlives."""
+    """Watches the terminal that this process was started in, and detaches from it when it closes."""
 
     def __init__(self) -> None:
-        """From now on its end ends nothing; inside a running loop, in the main thread."""
+        """Stop SIGHUP from ending the process. Call this in the main thread, inside a running loop."""
         self.closed = asyncio.Event()
         self._descriptors = [it for it in (0, 1, 2) if os.isatty(it)]
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._let_go)
 
     @property
     def is_closed(self) -> bool:
-        """Whether it is gone; who was in front of it may notice before we are told."""
+        """Whether the terminal is closed. It checks directly, because SIGHUP may arrive later."""
         if not all(map(os.isatty, self._descriptors)):
             self._let_go()
         return self.closed.is_set()
 
     def _let_go(self) -> None:
-        """Writing there fails from now on, which would end what shall go on."""
+        """Redirect the terminal's descriptors to ``/dev/null``, because failing writes would end the process."""
         self.closed.set()
         nowhere = os.open(os.devnull, os.O_RDWR)
         while self._descriptors:
@@ -38,5 +38,5 @@ class Terminal:
 
 
 def ends_with_terminal() -> bool:
-    """Whether this process runs in a terminal, and nobody (``nohup``) has it outlive that."""
+    """Check whether this process runs in a terminal and without ``nohup``."""
     return sys.stdin.isatty() and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN

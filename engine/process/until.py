@@ -1,11 +1,11 @@
-"""Work that goes on until something happens."""
+"""A helper that runs a coroutine until an event is set."""
 
 import asyncio
 from collections.abc import Coroutine
 
 
 async def until(event: asyncio.Event, work: Coroutine[None, None, object]) -> None:
-    """Do ``work`` until ``event`` is set, and clear that; what the work raises is raised."""
+    """Run ``work`` until ``event`` is set, then clear the event. Re-raise any error from ``work``."""
     working, waiting = asyncio.ensure_future(work), asyncio.ensure_future(event.wait())
     try:
         await asyncio.wait((working, waiting), return_when=asyncio.FIRST_COMPLETED)

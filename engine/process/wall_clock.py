@@ -1,7 +1,7 @@
-"""Notices when the machine's wall clock is set back: whatever was seen until then is of a time to come.
+"""Detection of a backward step of the wall clock, after which earlier readings appear to be in the future.
 
-Readings count in the order of their times. Without this, a clock that was an hour fast and is put right
-would leave everybody blind for an hour.
+Readings are processed in timestamp order. Without this check, correcting a clock that was an hour
+fast would stop detection for an hour.
 """
 
 import asyncio
@@ -13,15 +13,15 @@ from engine.clock import Clock
 
 LOOK_EVERY_S = 0.5
 SET_BACK_MS = 20_000
-"""Less blinds for a shorter time than it takes to know the fleet's habits again."""
+"""A smaller step pauses detection for less time than it takes to learn the baselines again."""
 MOST_BETWEEN_MS = 100
-"""Between readings of both clocks; when more went by, they say nothing of each other."""
+"""Maximum time between reading the two clocks. With a longer gap, the comparison is discarded."""
 
 log = structlog.get_logger()
 
 
 async def heed_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None:
-    """Call ``begin_anew`` whenever the wall clock was set back by much, until cancelled."""
+    """Call ``begin_anew`` whenever the wall clock is stepped back significantly, until cancelled."""
     known_ms = _ahead_ms(clock)
     while True:
         await asyncio.sleep(LOOK_EVERY_S)
@@ -36,7 +36,7 @@ async def heed_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None:
 
 
 def _ahead_ms(clock: Clock) -> int | None:
-    """By how much the wall clock is ahead of the one that is never set; None when that is not sure."""
+    """Return the wall clock's offset from the monotonic clock, or None if the measurement took too long."""
     before_ms = clock.monotonic_ns() // 1_000_000
     unix_ms = clock.unix_ms()
     after_ms = clock.monotonic_ns() // 1_000_000

@@ -1,5 +1,5 @@
-"""The senses: what is strange, what belongs together, and what will run out (pure).
+"""Streaming statistics for anomaly detection and for forecasting resource exhaustion. No I/O.
 
-Numbers in, judgements out, one sample after the other, at constant cost a sample. The same code
-judges a live fleet and a recording. ``docs/detection.md`` says which method does what, and why.
+Each method takes one sample at a time, at constant cost per sample. The same code evaluates a live
+fleet and a recording. ``docs/detection.md`` explains the choice of methods.
 """

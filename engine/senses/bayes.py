@@ -1,12 +1,13 @@
-"""How much better "off its habit" explains counts than habit does (pure)."""
+"""Bayes factors for whether a failure ratio has risen above its baseline. No I/O."""
 
 from collections.abc import Sequence
 from math import exp, lgamma
 
 MOST_HABIT_WEIGHT = 300.0
-"""However long a habit was watched, it weighs as this many requests at most.
+"""Maximum weight of the baseline, in requests, however long it was observed.
 
-Requests of one machine do not fail independently: a burst is likelier than the binomial law says.
+Requests on one machine do not fail independently, so bursts are likelier than the binomial
+distribution predicts.
 """
 LEAST_HABIT_SHARE = 0.003
 
@@ -16,11 +17,11 @@ def _log_beta(a: float, b: float) -> float:
 
 
 def log_bayes_factor(bad: int, total: int, habit_share: float, habit_weight: float) -> float:
-    """Natural log of how much likelier ``bad`` of ``total`` is under a new share than under habit.
+    """Return the natural log of the Bayes factor for ``bad`` of ``total``: a new ratio against the baseline.
 
-    Beta-binomial against beta-binomial (Jeffreys 1961, Kass & Raftery 1995): habit is a Beta
-    distribution of the learnt mean and of bounded weight, the new share is uniform. 0 or less
-    when the share is not above its habit.
+    Both models are beta-binomial (Jeffreys 1961, Kass & Raftery 1995). The baseline is a Beta
+    distribution with the learnt mean and bounded weight, and the new ratio is uniform. The result
+    is 0 or less if the ratio is not above the baseline.
     """
     if total <= 0 or bad <= 0 or bad / total <= habit_share:
         return 0.0
@@ -33,7 +34,7 @@ def log_bayes_factor(bad: int, total: int, habit_share: float, habit_weight: flo
 
 
 def softmax(log_weights: Sequence[float]) -> list[float]:
-    """Probabilities in the ratio of ``exp`` of the weights."""
+    """Return probabilities that are proportional to ``exp`` of the weights."""
     top = max(log_weights)
     weights = [exp(weight - top) for weight in log_weights]
     total = sum(weights)

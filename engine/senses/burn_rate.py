@@ -1,9 +1,9 @@
-"""Alarms on how fast an error budget burns: several windows at once (pure, O(1) a sample).
+"""Multiwindow burn-rate alerts on an error budget, at O(1) per sample. No I/O.
 
-"Multiwindow, Multi-Burn-Rate Alerts" of The Site Reliability Workbook (Beyer et al., 2018), chapter
-5, table 5-8: a long window says that it matters, a short one that it still goes on. A window that is
-older than the service is charged for the whole of its length at the rate seen so far, so that ten bad
-seconds of a young service are not taken for an hour of them.
+This follows "Multiwindow, Multi-Burn-Rate Alerts" in The Site Reliability Workbook (Beyer et al.,
+2018), chapter 5, table 5-8. The long window shows that the burn is significant, and the short one
+that it is ongoing. If the history is shorter than a window, the missing part counts as error-free
+at the traffic seen so far, so that ten bad seconds of a new service are not treated as a bad hour.
 """
 
 from array import array
@@ -13,12 +13,12 @@ MINUTE_S = 60
 
 
 class Rule(NamedTuple):
-    """When to say so."""
+    """One alert rule: a burn rate threshold with its long and short windows."""
 
     page: bool
-    """Wakes somebody; else it is a ticket for the morning."""
+    """Whether the rule pages. Otherwise it creates a ticket."""
     factor: float
-    """How many times faster than sustainable the budget burns."""
+    """The threshold, as a multiple of the sustainable burn rate."""
     long_min: int
     short_min: int
 
@@ -32,7 +32,7 @@ LONGEST_MIN = max(rule.long_min for rule in RULES)
 
 
 class Burning(NamedTuple):
-    """A rule that holds now."""
+    """A rule that is firing now."""
 
     rule: Rule
     burn: float
@@ -40,23 +40,23 @@ class Burning(NamedTuple):
 
 
 class BurnRate:
-    """The error budget of one objective.
+    """Tracks the error budget burn of one SLO.
 
-    ``availability_permille`` of all requests have to be good.
+    ``availability_permille`` is the share of requests that must succeed, in thousandths.
     """
 
     def __init__(self, availability_permille: int) -> None:
         self._budget = (1_000 - availability_permille) / 1_000
         self._good = array("q", [0] * (LONGEST_MIN + 1))
         self._bad = array("q", [0] * (LONGEST_MIN + 1))
-        """Totals at the end of each minute since the first, in a ring."""
+        """Ring buffers of the cumulative counts at the end of each minute."""
         self._first_min: int | None = None
         self._now_min = 0
         self.late_dropped = 0
-        """Samples older than the newest minute."""
+        """Number of samples dropped because they were older than the newest minute."""
 
     def add(self, at_s: float, good: int, bad: int) -> None:
-        """Count requests of the second ``at_s`` (Unix); seconds come in order."""
+        """Add the request counts for the Unix second ``at_s``. Samples must arrive in order."""
         minute = int(at_s // MINUTE_S)
         if self._first_min is None:
             self._first_min = self._now_min = minute
@@ -72,9 +72,9 @@ class BurnRate:
         self._bad[minute % size] += bad
 
     def burn(self, minutes: int) -> float:
-        """How many times faster than sustainable the budget burnt in the last ``minutes``.
+        """Return the burn rate over the last ``minutes``, or 0.0 if there were no requests.
 
-        1.0 uses the budget up exactly over the objective's period; 0.0 where nothing was asked.
+        A rate of 1.0 uses up the budget exactly over the SLO period.
         """
         if self._first_min is None or self._budget <= 0:
             return 0.0
@@ -87,12 +87,12 @@ class BurnRate:
     def _since(self, totals: "array[int]", minutes: int) -> int:
         assert self._first_min is not None
         size, before = len(totals), self._now_min - minutes
-        # Before the first minute nothing had been counted.
+        # The count before the first minute is 0.
         earlier = totals[before % size] if before >= self._first_min else 0
         return totals[self._now_min % size] - earlier
 
     def burning(self) -> tuple[Burning, ...]:
-        """The rules that hold now, most urgent first."""
+        """Return the rules that are firing, most urgent first."""
         return tuple(
             Burning(rule, self.burn(rule.long_min))
             for rule in RULES

@@ -1,9 +1,9 @@
-"""What of all that is bounded is on its way to its limit (pure).
+"""Forecasts of which limited resources will be exhausted. No I/O.
 
-One runway (``engine.senses.runway``) for each bounded thing of each service: memory, disk, files, a
-pool, a queue, a quota. What is watched is the used share, so that the limit is always 1 and no unit
-matters. A forecast stands while its ramp goes on; when the signal falls back, the ramp is forgotten
-as if it had not been, so that the same leak after a restart is news again.
+Each limited resource of each service (memory, disk, files, pool, queue, quota) has its own
+forecaster (``engine.senses.runway``). The input is the used fraction, so the limit is always 1 and
+units do not matter. A forecast stays active while the rise continues. If usage drops back, the rise
+is erased from the history, so that the same leak is detected again after a restart.
 """
 
 from collections import deque
@@ -14,50 +14,50 @@ from engine.senses.ramp import PAST
 from engine.senses.runway import Crossing, Runway
 
 MAX_WATCHED = 4_096
-"""Signals watched at most; what is beyond is counted."""
+"""Maximum number of tracked signals. Samples of further signals are dropped and counted."""
 MOST_SHARE = 1_000.0
-"""More than all there is can be asked for, but not a thousand times as much."""
+"""Largest valid used fraction. Demand can exceed the limit, but not a thousandfold."""
 STANDS_SAMPLES = 10
-"""A forecast that so many newer samples did not confirm stands no more."""
+"""A forecast expires after this many samples that did not confirm it."""
 SILENT_S = 10.0
 SILENT_PERIODS = 3.0
-"""Nor does one whose signal has not been heard of for as long as both of these."""
+"""A forecast expires if its signal is silent for both ``SILENT_S`` and this many sample periods."""
 FALLEN = 0.5
-"""Of what the ramp had climbed: below that it has fallen back."""
+"""The fraction of the rise below which the signal counts as having dropped back."""
 FURTHEST_S = 30 * 86_400.0
-"""Forecasts beyond a month say only that: later."""
+"""Forecasts are capped at one month ahead."""
 
 
 @dataclass(frozen=True, slots=True)
 class Foreseen:
-    """A bounded thing that will be used up, if it goes on like this; times are Unix seconds."""
+    """A forecast that a resource will be exhausted if its trend continues. Times are Unix seconds."""
 
     service: str
     kind: str
-    """What is bounded, in the words of whoever told of it."""
+    """The kind of resource, as the caller named it."""
     share: float
-    """Used, of all there is, by the newest sample."""
+    """The used fraction in the newest sample."""
     usual_share: float
-    """Before it began."""
+    """The used fraction before the rise began."""
     began_s: float
     said_s: float
-    """When this was last confirmed."""
+    """When the forecast was last confirmed."""
     crosses_s: float
     earliest_s: float
     latest_s: float
     samples: int
-    """How many samples the ramp rests on."""
+    """Number of samples in the rise."""
 
 
 class _Watched:
-    """One signal: its runway, what it did lately, and the forecast that stands."""
+    """One signal's forecaster, recent samples and active forecast."""
 
     def __init__(self) -> None:
         self.runway = Runway(1.0, is_above=True)
         self.past: deque[tuple[float, float]] = deque(maxlen=PAST)
         self.standing: Foreseen | None = None
         self.unsaid = 0
-        """Samples since the forecast was last confirmed."""
+        """Number of samples since the forecast was last confirmed."""
 
     def add(self, at_s: float, service: str, kind: str, share: float) -> None:
         self.past.append((at_s, share))
@@ -72,7 +72,7 @@ class _Watched:
             self._look_back(share)
 
     def _look_back(self, share: float) -> None:
-        """Forget the ramp when its signal has fallen back."""
+        """Erase the rise from the history if the signal has dropped back."""
         standing = self.standing
         assert standing is not None
         climbed = standing.share - standing.usual_share
@@ -86,7 +86,7 @@ class _Watched:
             self.runway.step(at_s, earlier)
 
     def stands(self, now_s: float) -> bool:
-        """Whether the forecast is still to be reckoned with."""
+        """Check whether the forecast is still active."""
         if self.standing is None or self.unsaid > STANDS_SAMPLES:
             return False
         (first_s, _), (last_s, _) = self.past[0], self.past[-1]
@@ -95,17 +95,17 @@ class _Watched:
 
 
 class Outlook:
-    """All bounded signals of one system; feed it every sample in order."""
+    """Forecasts exhaustion for all limited resources of one system. Pass it every sample in order."""
 
     def __init__(self) -> None:
         self._watched: dict[tuple[str, str], _Watched] = {}
         self.dropped = 0
-        """Samples that are no share of anything, or of signals beyond ``MAX_WATCHED``."""
+        """Number of samples dropped because they were invalid or exceeded ``MAX_WATCHED`` signals."""
 
     def add(self, at_s: float, service: str, kind: str, share: float) -> bool:
-        """Take in how much of something bounded ``service`` uses: 0 to 1; False when it is dropped."""
+        """Add the fraction (0 to 1) of a resource that ``service`` uses. Return False if it is dropped."""
         watched = self._watched.get((service, kind))
-        # Written so that what is no number is refused too.
+        # This form of the comparison also rejects NaN.
         if not 0.0 <= share <= MOST_SHARE:
             self.dropped += 1
             return False
@@ -118,7 +118,7 @@ class Outlook:
         return True
 
     def standing(self, now_s: float) -> tuple[Foreseen, ...]:
-        """The forecasts that stand at ``now_s``, soonest first."""
+        """Return the forecasts that are active at ``now_s``, soonest first."""
         found = [
             watched.standing
             for watched in self._watched.values()

@@ -1,8 +1,9 @@
-"""Since when, and how steeply, a signal has left a level (pure).
+"""Fitting of a ramp: when a signal left a constant level, and how steeply. No I/O.
 
-The past is cut in two at every age of a geometric grid: a constant before, a straight line since.
-The cut with the least squared error is the beginning of the ramp (a two-phase regression, Hinkley
-1969); running sums make each cut a handful of additions, so all of them cost one small numpy row.
+The history is split at each age on a geometric grid into a constant followed by a straight line.
+The split with the least squared error is the start of the ramp (two-phase regression, Hinkley
+1969). With running sums each split takes a few additions, so all of them cost one small numpy
+operation.
 """
 
 from dataclasses import dataclass
@@ -13,43 +14,43 @@ from numpy.typing import NDArray
 from engine.senses.reach import WARM_UP
 
 PAST = 360
-"""Samples that are looked at: the ramp and what was before it."""
+"""Number of samples that are analysed, covering the ramp and the level before it."""
 AGES: NDArray[np.int64] = np.unique(np.round(8 * 1.15 ** np.arange(25)).astype(np.int64))
 LEAST_BEFORE_SHARE = 0.5
-"""Of a ramp's own age: so much must be known of before, and never less than makes a past at all."""
+"""Minimum history before a ramp, as a fraction of its age. At least ``WARM_UP`` samples are always needed."""
 _CAPACITY = 2_048
 
 
 @dataclass(frozen=True, slots=True)
 class Ramp:
-    """A level, then a line; in the unit of the signal and in samples."""
+    """A fitted constant level followed by a line. Values are in the signal's unit, and times in samples."""
 
     age: int
     usual: float
     """Mean before the ramp."""
     usual_spread: float
-    """Standard deviation before it."""
+    """Standard deviation before the ramp."""
     slope: float
     slope_error: float
     early_slope: float
     late_slope: float
     begin: float
-    """The line at its beginning; far from ``usual``, it was a step and no ramp."""
+    """The line's value at its start. If it is far from ``usual``, the change was a step and not a ramp."""
     end: float
-    """The line at the newest sample."""
+    """The line's value at the newest sample."""
     bent_end: float
-    """The line through the later half at the newest sample: for a ramp that is bent."""
+    """The newest sample's value on a line fitted to the later half only, for a curved ramp."""
     explained: float
-    """Share of the variance that the two pieces explain."""
+    """Fraction of the variance that the fit explains."""
 
 
 class Ramps:
-    """The recent past of one signal with its running sums."""
+    """Fits ramps to one signal's recent history, using running sums."""
 
     def __init__(self) -> None:
         self._values = np.zeros(_CAPACITY)
         self._smooth = np.zeros(_CAPACITY)
-        # Sums of all before a place: of the values, of value times place, of the squares.
+        # Prefix sums of the values, of value times index, and of the squared values.
         self._sums = np.zeros((3, _CAPACITY + 1))
         self._count = 0
 
@@ -57,13 +58,13 @@ class Ramps:
         return self._count
 
     def add(self, value: float) -> None:
-        """Take in the next sample."""
+        """Add the next sample."""
         if self._count == _CAPACITY:
             self._forget()
         place = self._count
         self._values[place] = value
         newest = self._values[max(0, place - 3) : place + 1]
-        # The same as ``mean``, whose checks cost more than a sum of four.
+        # Equivalent to ``mean``, whose checks cost more than summing four values.
         self._smooth[place] = np.add.reduce(newest) / len(newest)
         self._sums[:, place + 1] = self._sums[:, place] + (value, value * place, value * value)
         self._count += 1
@@ -82,25 +83,25 @@ class Ramps:
         return max(0, self._count - 1 - PAST)
 
     def is_lowest(self) -> bool:
-        """Whether the mean of the last four samples is lower than any older one."""
+        """Check whether the mean of the last four samples is lower than every older such mean."""
         older = self._smooth[self._first : self._count - 12]
         return bool(len(older)) and bool(self._smooth[self._count - 1] < older.min())
 
     def turned_back(self, age: int) -> float:
-        """How far the mean of the last four samples is above the lowest such mean of a ramp of ``age``."""
+        """Return how far the four-sample mean has risen above its minimum in the last ``age`` samples."""
         since = self._smooth[self._count - 1 - age : self._count]
         return float(since[-1] - since.min())
 
     def before(self, age: int) -> NDArray[np.float64]:
-        """The samples before a ramp of ``age``."""
+        """Return the samples before a ramp that began ``age`` samples ago."""
         return self._values[self._first : self._count - age]
 
     def since(self, age: int) -> NDArray[np.float64]:
-        """The samples of a ramp of ``age``."""
+        """Return the samples of a ramp that began ``age`` samples ago."""
         return self._values[self._count - 1 - age : self._count]
 
     def falling(self) -> Ramp | None:
-        """The ramp that explains the past best, if it leads down; None without one."""
+        """Return the best-fitting ramp if it slopes down, or else None."""
         last, first = self._count - 1, self._first
         least_before = np.maximum(WARM_UP, LEAST_BEFORE_SHARE * AGES)
         ages = AGES[AGES + least_before <= last - first]
@@ -133,7 +134,7 @@ class Ramps:
     def _lines(
         self, begins: NDArray[np.int64], end: int
     ) -> tuple[NDArray[np.float64], NDArray[np.float64], NDArray[np.float64]]:
-        """Least-squares lines from each of ``begins`` to ``end``: slopes, middles, squared errors."""
+        """Fit lines from each of ``begins`` to ``end``. Return their slopes, midpoints and squared errors."""
         count = end - begins + 1.0
         total, crossed, squares = (row[end + 1] - row[begins] for row in self._sums)
         middle = total / count
@@ -145,7 +146,7 @@ class Ramps:
     def _levels(
         self, begin: int, ends: NDArray[np.int64]
     ) -> tuple[NDArray[np.float64], NDArray[np.float64]]:
-        """Constants from ``begin`` to before each of ``ends``: means, squared errors."""
+        """Fit constants from ``begin`` up to each of ``ends``. Return their means and squared errors."""
         count = ends - begin
         mean = (self._sums[0, ends] - self._sums[0, begin]) / count
         squares = self._sums[2, ends] - self._sums[2, begin]

@@ -1,10 +1,10 @@
-"""The range in which a signal usually lies, followed from sample to sample (pure)."""
+"""Streaming estimate of a signal's normal range. No I/O."""
 
 from math import asinh
 
 LOW, HIGH = 0.05, 0.95
 WARM_UP = 50
-"""Samples without which there is no past, and nothing can be news."""
+"""Number of samples that are needed before the range is known."""
 _COMPRESSION = 2.0
 _LEAST_WIDTH = 1e-12
 
@@ -17,15 +17,15 @@ class Reach:
         self._seen = 0
         self._low = self._high = 0.0
         self.width = _LEAST_WIDTH
-        """From the low to the high quantile; never quite 0."""
+        """The distance between the low and the high quantile. It is always above 0."""
 
     @property
     def is_known(self) -> bool:
-        """Whether enough was seen."""
+        """Whether the warm-up is complete."""
         return self._seen >= WARM_UP
 
     def learn(self, value: float) -> None:
-        """Take one value in."""
+        """Update the estimate with one value."""
         self._seen += 1
         low, high = self._low, self._high
         if self._seen > WARM_UP:
@@ -41,10 +41,10 @@ class Reach:
             high = self._early[round(HIGH * (WARM_UP - 1))]
             self._early = []
         self._low, self._high, width = low, high, high - low
-        # A signal that hardly moves has a width too.
+        # Keep the width positive even for a nearly constant signal.
         least = 1e-9 * abs(high) + _LEAST_WIDTH
         self.width = max(least, width)
 
     def place(self, value: float) -> float:
-        """``value`` in widths above the low quantile; far away ones logarithmically closer."""
+        """Normalize ``value`` to range widths above the low quantile, compressing outliers logarithmically."""
         return asinh((value - self._low) / self.width / _COMPRESSION) * _COMPRESSION

@@ -1,15 +1,14 @@
-"""How long until a signal reaches its limit, if it will (pure).
+"""Forecast of whether and when a signal will reach its limit. No I/O.
 
-What is watched is the headroom: the distance to the limit, whichever side the limit is on. A
-warning extrapolates a ramp (``engine.senses.ramp``) and therefore asks of it, before it believes:
+The forecaster tracks the headroom, which is the distance to an upper or lower limit, and
+extrapolates a ramp (``engine.senses.ramp``). It warns only if the ramp starts from an observed
+level and falls below that level's minimum, so seasons, sawtooth patterns and log rotation cause no
+warnings. The ramp must not be a step, must last several samples and must not have reversed. It is
+not extrapolated much further than its own age.
 
-- it starts from a level that was watched before, and reaches lower than that level ever did:
-  so seasons, sawtooths and rotated disks, which have been there before, are no news;
-- it is a ramp and not a step, has lasted several samples, and has not turned back;
-- it is not extrapolated much further than it has already gone;
-- where it slows down, the straight line is replaced by the curve that its two halves lie on (an
-  exponential, Gardner & McKenzie's damped trend, 1985), which may end above the limit;
-- where it speeds up, a burst that may end as suddenly is waited for until little headroom is left.
+A slowing ramp is modelled as an exponential through its two halves (Gardner & McKenzie's damped
+trend, 1985), which may level off before the limit. An accelerating ramp may be a burst that ends
+just as suddenly, so it causes a warning only when little headroom is left.
 """
 
 from collections import deque
@@ -21,48 +20,53 @@ from engine.senses.sample import is_sample
 
 LEAST_EXPLAINED = 0.8
 FURTHEST = 1.2
-"""How many times its own age a ramp is extrapolated."""
+"""How far a ramp may be extrapolated, as a multiple of its age."""
 LEAST_RECORD = 0.3
-"""Share of the ramp that must lie below everything that was before it."""
+"""Fraction of the ramp that must be below all earlier values."""
 MOST_JUMP = 0.35
-"""Share of the ramp that may happen within three samples."""
+"""Maximum fraction of the ramp that may occur within three samples."""
 BENT = 0.15
-"""Natural logarithm of late slope over early slope; from here on a ramp slows down."""
+"""A ramp counts as slowing if ln(late slope / early slope) is below the negative of this value."""
 HURRYING = 0.6
-"""And from here on it speeds up."""
+"""A ramp counts as accelerating if ln(late slope / early slope) is above this value."""
 DAMPED_MARGIN = 1.2
-"""A damped trend is believed to reach the limit when it would reach so many times as far."""
+"""A damped trend must be projected to cover this multiple of the headroom to count as reaching the limit."""
 CLOSE = 0.17
-"""Headroom over what the ramp has consumed, below which nobody waits for more evidence."""
+"""Ratio of remaining to consumed headroom below which a warning needs no further confirmation."""
 PERSISTENCE = 4
-"""A ramp is believed after so many samples that showed it, with pauses no longer than ``KEPT_UP``."""
+"""Number of samples that must confirm a ramp, with gaps of at most ``KEPT_UP`` samples."""
 MOST_TURNED = 0.1
-"""Share of the ramp by which its newest samples may have turned back from its furthest."""
+"""Maximum fraction of the ramp by which its newest samples may have reversed."""
 LEAST_LEFT = 3.0
-"""Samples until the limit below which no warning begins: nothing would confirm it in time, and what
-rises so steeply as often falls as steeply. Who has been warned already is kept up to date."""
+"""No new warning is issued if the limit is fewer than this many samples away.
+
+It could not be confirmed in time, and such steep rises often reverse just as fast. An existing
+warning is still updated.
+"""
 KEPT_UP = 8
-"""Samples in which a ramp that has shown itself is not forgotten; after a warning its estimate is kept up
-to date for as long, on weaker evidence."""
+"""Number of samples for which a detected ramp is remembered.
+
+After a warning, its estimate is updated on weaker evidence for this many samples.
+"""
 LEAST_EXPLAINED_KEPT_UP = 0.6
 
 
 @dataclass(frozen=True, slots=True)
 class Crossing:
-    """When a limit will be reached, if it goes on like this."""
+    """An estimate of when a signal will reach its limit if its trend continues."""
 
     left_s: float
     earliest_s: float
     latest_s: float
-    """Between these two, by two standard errors of the slope; infinite when it may never happen."""
+    """The end of the confidence interval (two standard errors of the slope). Infinite if it may never cross."""
     age_s: float
-    """How long the signal has been on its way."""
+    """How long ago the ramp began."""
     usual: float
-    """The level that it left, in its own unit."""
+    """The signal's level before the ramp, in its own unit."""
 
 
 class Runway:
-    """One signal on its way to its limit, or not; feed it every sample."""
+    """Forecasts when one signal will reach its limit. Pass it every sample."""
 
     def __init__(self, limit: float, *, is_above: bool) -> None:
         self._limit = limit
@@ -74,7 +78,7 @@ class Runway:
         self._seen = 0
 
     def step(self, at_s: float, value: float) -> Crossing | None:
-        """The crossing to be warned of now; None when all is calm, or nothing can be said yet."""
+        """Add a sample. Return the crossing to warn about, or None if there is no confirmed trend."""
         if not is_sample(value):
             return None
         headroom = self._sign * (self._limit - value)
@@ -97,7 +101,7 @@ class Runway:
         return self._crossing(ramp, left)
 
     def _believed(self, ramp: Ramp) -> float | None:
-        """Samples until the limit, when the ramp has shown itself for long enough."""
+        """Return the samples until the limit if the ramp is confirmed, or else None."""
         bend = _bend(ramp)
         left = _samples_left(ramp, bend)
         if left is None or left < LEAST_LEFT:
@@ -111,7 +115,7 @@ class Runway:
         return left if _is_close(ramp, bend) or self._shown >= PERSISTENCE else None
 
     def _is_news(self, ramp: Ramp) -> bool:
-        """Whether it is a ramp out of a known level to where the signal never was."""
+        """Check whether the ramp is gradual, fits well and leads to values that the signal never had before."""
         consumed = ramp.usual - ramp.end
         if ramp.explained < LEAST_EXPLAINED or consumed <= 0.0:
             return False
@@ -126,7 +130,8 @@ class Runway:
 
     def _crossing(self, ramp: Ramp, left: float) -> Crossing:
         period_s = (self._times[-1] - self._times[-1 - ramp.age]) / ramp.age
-        # Neighbouring samples resemble each other, so the slope is less certain than it looks.
+        # Neighbouring samples are correlated, so the slope is less certain than its standard error
+        # suggests.
         error = 4.0 * ramp.slope_error
         fast, slow = error - ramp.slope, -ramp.slope - error
         left_s = left * period_s
@@ -140,19 +145,19 @@ class Runway:
 
 
 def _bend(ramp: Ramp) -> float:
-    """Natural logarithm of how much steeper the later half is than the earlier."""
+    """Return the natural log of the ratio of the later half's slope to the earlier half's."""
     if ramp.early_slope >= 0.0:
         return 3.0
     return log(min(max(ramp.late_slope / ramp.early_slope, 0.05), 20.0))
 
 
 def _samples_left(ramp: Ramp, bend: float) -> float | None:
-    """Samples until the headroom is used up; None when it will not be."""
+    """Return the samples until the headroom is used up, or None if the trend levels off first."""
     half = ramp.age // 2
     headroom = max(_end(ramp, bend), 1e-9 * abs(ramp.usual))
     if -BENT <= bend <= HURRYING:
         return headroom / -ramp.slope
-    # The slope now, on an exponential through the middles of both halves.
+    # The current slope of an exponential through the midpoints of both halves.
     steepness = -ramp.late_slope * exp(bend / 2.0)
     if bend > 0.0:
         return half / bend * log(1.0 + headroom * bend / (half * steepness))
@@ -163,7 +168,7 @@ def _samples_left(ramp: Ramp, bend: float) -> float | None:
 
 
 def _end(ramp: Ramp, bend: float) -> float:
-    """The headroom now, without the noise of the newest sample."""
+    """Return the fitted current headroom, without the noise of the newest sample."""
     return ramp.end if -BENT <= bend <= BENT else ramp.bent_end
 
 
@@ -173,7 +178,7 @@ def _is_close(ramp: Ramp, bend: float) -> bool:
 
 
 def _is_near(ramp: Ramp, bend: float, left: float) -> bool:
-    """Whether the limit is no further than such a ramp can be trusted."""
+    """Check whether the limit is within the distance to which this ramp may be extrapolated."""
     if bend > HURRYING:
         return _is_close(ramp, bend)
     trust = FURTHEST * (exp(bend) if bend < -BENT else 1.0)

@@ -1,11 +1,11 @@
-"""What a judge of a signal can compute with (pure)."""
+"""Validity check and constants for signal samples. No I/O."""
 
 LARGEST = 1e150
-"""Squares of samples are summed, and must stay finite."""
+"""Largest valid magnitude of a sample, so that sums of squares stay finite."""
 NORMAL_MAD = 1.4826
-"""Standard deviations that one median absolute deviation is, in normal noise."""
+"""The ratio of the standard deviation to the median absolute deviation for normal noise."""
 
 
 def is_sample(value: float) -> bool:
-    """Whether ``value`` is a number, and not so far from nought that its square is none."""
+    """Check that ``value`` is not NaN and is small enough for its square to be finite."""
     return abs(value) <= LARGEST

@@ -1,9 +1,9 @@
-"""What a signal did at this time of its earlier seasons (pure).
+"""Seasonality: what a signal did at the same phase of earlier periods. No I/O.
 
-The season is the first clear peak of the autocorrelation after it has been negative, looked for over
-a bounded past (Wiener-Khinchin: by a Fourier transform) whenever as much again was seen, so the cost
-a sample falls. The expectation is not one value but everything that was seen around the same
-phase: an edge that comes a little early or late is inside it.
+The period is the first clear autocorrelation peak after the autocorrelation has been negative. It
+is computed over a bounded history with a Fourier transform (Wiener-Khinchin) each time the sample
+count doubles, so the cost per sample falls. The expected value is the whole range seen around the
+same phase, which tolerates an edge that comes slightly early or late.
 """
 
 from collections import deque
@@ -14,21 +14,21 @@ from numpy.typing import NDArray
 from engine.senses.habit import Habit
 
 PAST = 2_048
-"""Samples in which a season is looked for."""
+"""Number of samples that are searched for a period."""
 SEASONS = 3
 LEAST_CORRELATION = 0.3
 AS_GOOD = 0.9
-"""Share of the highest correlation that is as good as it."""
+"""A peak with this fraction of the highest correlation counts as equally good."""
 PHASES = 24
-"""Phases of a season that are told apart: the hours of a day."""
+"""Number of phases per period, like the hours of a day."""
 LEVEL_SAMPLES = 16.0
-"""How many samples the recent level averages: a stretch may be off although none of its values is."""
+"""Number of samples in the moving average. A stretch can be anomalous although none of its values is."""
 _FIRST_LOOK = 100
 _LEAST_SEASON = 3
 
 
 def season_of(past: NDArray[np.float64]) -> int:
-    """Length in samples of the season of ``past``; 0 when it shows none three times over."""
+    """Return the period of ``past`` in samples, or 0 if no pattern repeats three times."""
     length = len(past)
     in_order = np.sort(past)
     low, high = in_order[length // 50], in_order[-1 - length // 50]
@@ -39,21 +39,21 @@ def season_of(past: NDArray[np.float64]) -> int:
     products = np.fft.irfft(power)[: length // SEASONS]
     if len(products) < _LEAST_SEASON or products[0] <= 1e-12 * max(1.0, float(high * high)):
         return 0
-    # Fewer pairs are summed at longer lags.
+    # Correct for the smaller number of pairs at longer lags.
     correlation = products / products[0] * length / (length - np.arange(len(products)))
     negative = np.flatnonzero(correlation < 0.0)
     if not len(negative):
         return 0
     after = correlation[negative[0] :]
     highest = float(after.max())
-    # The multiples of a season correlate as well as it does: the first that is as good is the one.
+    # Multiples of the period correlate equally well, so take the first peak that is good enough.
     season = int(negative[0]) + int(np.argmax(_peaks(after, AS_GOOD * highest)))
     is_peak = 0 < season - negative[0] < len(after) - 1
     return season if is_peak and highest >= LEAST_CORRELATION else 0
 
 
 def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
-    """Where ``values`` has a local maximum of at least ``least``."""
+    """Return a mask of the local maxima of ``values`` that are at least ``least``."""
     peaks = np.zeros(len(values), dtype=np.bool_)
     inner = values[1:-1]
     peaks[1:-1] = (inner >= values[:-2]) & (inner > values[2:]) & (inner >= least)
@@ -61,7 +61,7 @@ def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
 
 
 class Season:
-    """The past of one signal, and what it and its recent level did in each phase of its season."""
+    """One signal's history, with baselines of its value and its moving average for each phase."""
 
     def __init__(self) -> None:
         self._past: deque[float] = deque(maxlen=PAST)
@@ -70,17 +70,18 @@ class Season:
         self._of_value, self._of_level = Habit(), Habit()
         self._level = 0.0
         self.length = 0
-        """In samples; 0 while none is known."""
+        """The period in samples, or 0 while none is known."""
 
     def surprise(self, place: float) -> float:
-        """Digits of how seldom a phase has had anything as new as ``place``; 0 without a season."""
+        """Learn the value ``place`` and return its log10 novelty score for this phase. 0 without a period."""
         self._keep(place)
         return self._learn(self._seen, place) if self.length else 0.0
 
     def outside(self, value: float) -> float:
-        """How far ``value`` is outside of what its phase did in the last seasons; 0 inside, or without one.
+        """Return how far ``value`` is outside its phase's range in recent periods. 0 inside or without a period.
 
-        A release offered this, and nothing here asks it any more. Tell one signal to one of the two.
+        Unused, and kept only because it was released. Do not pass one signal to both this method
+        and ``surprise``.
         """
         past = np.array(self._past)
         self._keep(value)
@@ -92,7 +93,7 @@ class Season:
         return max(value - float(around.max()), float(around.min()) - value, 0.0)
 
     def _keep(self, place: float) -> None:
-        """Take one value in, after a look at those before it when that is due."""
+        """Add a value to the history, after searching for the period if that is due."""
         if self._seen >= self._look_at:
             self._look_at *= 2
             self._look()
@@ -100,7 +101,7 @@ class Season:
         self._seen += 1
 
     def _look(self) -> None:
-        """Find the season; when it is another one, learn its phases from the past."""
+        """Search for the period. If it has changed, learn the phase baselines again from the history."""
         length = season_of(np.array(self._past))
         if length == self.length:
             return

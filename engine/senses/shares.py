@@ -1,11 +1,12 @@
-"""Shares of counted things against their habit: how many of how many failed, came late, or came at all (pure).
+"""Anomaly detection for ratios, such as the share of failed or slow requests, and for silence. No I/O.
 
-A share is judged by a Bayes factor of the last seconds against the habit learnt so far
-(``engine.senses.bayes``), on three time spans at once: the short one sees a total failure in two
-counts, the long one a small share. Guards that a noisy, shared machine taught: one stall makes
-everything late that is under way, and may fall on both sides of a count, so a share must show in
-several counts, and without the worst of them. Things that are not counted any more although their
-cause goes on are judged by how unlikely their silence is.
+A ratio is scored by a Bayes factor of the last seconds against the learnt baseline
+(``engine.senses.bayes``), over three windows at once. The short window detects a total failure in
+two intervals, and the long one detects a small ratio.
+
+On a noisy shared machine, one stall delays everything in flight and can span two intervals. An
+anomaly must therefore appear in several intervals and persist without the worst of them. If events
+stop although they are still expected, the silence is scored by how unlikely it is.
 """
 
 from collections.abc import Sequence
@@ -16,12 +17,12 @@ from engine.senses.bayes import log_bayes_factor
 
 SPANS_MS = (3_500, 6_500, 12_500)
 PRIOR_LOG_ODDS = -6.5
-"""Anomalies are rare: what a Bayes factor has to overcome, for each look at each share."""
+"""Prior log odds of an anomaly, which the Bayes factor must overcome at each check of each ratio."""
 SILENCE_SPREAD = 8.0
 
 
 class Tally(NamedTuple):
-    """What was counted between two looks that follow each other."""
+    """The bad and total counts between two consecutive polls."""
 
     begin_ms: int
     end_ms: int
@@ -30,14 +31,14 @@ class Tally(NamedTuple):
 
 
 class Guard(NamedTuple):
-    """How often a share must be off to be more than one stall of the machine."""
+    """How many intervals must be bad, and how many of the worst are ignored, to rule out a single stall."""
 
     least_steps: int
     worst_left_out: int
 
 
 class Off(NamedTuple):
-    """One judgement of a share: how many of how many, and how likely that is no habit."""
+    """The score of a ratio: the probability of an anomaly in thousandths, and the counts behind it."""
 
     permille: int = 0
     bad: int = 0
@@ -47,9 +48,9 @@ class Off(NamedTuple):
 def off(
     tallies: Sequence[Tally], habit_share: float, habit_weight: float, guard: Guard, now_ms: int
 ) -> Off:
-    """The likeliest of the spans; nothing when it shows in too few counts, or has stopped.
+    """Return the highest score of all windows. It is empty if too few intervals are bad, or none recently.
 
-    ``tallies`` reach back ``SPANS_MS[-1]`` from ``now_ms``, oldest first.
+    ``tallies`` must cover the ``SPANS_MS[-1]`` before ``now_ms``, oldest first.
     """
     bad_at = [tally.end_ms for tally in tallies if tally.bad]
     if len(bad_at) < guard.least_steps or bad_at[-1] < now_ms - SPANS_MS[0]:
@@ -70,9 +71,9 @@ def off(
 
 
 def silence(expected: float) -> int:
-    """How likely, per mille, it is no chance that none of ``expected`` things came.
+    """Return the probability, in thousandths, that seeing none of ``expected`` events is an anomaly.
 
-    They come Poisson-like with a rate that varies (Gamma of shape ``SILENCE_SPREAD``).
+    Arrivals are modelled as Poisson with a varying rate (Gamma with shape ``SILENCE_SPREAD``).
     """
     if expected <= 0:
         return permille_from_log_odds(PRIOR_LOG_ODDS)
@@ -81,13 +82,16 @@ def silence(expected: float) -> int:
 
 
 def permille_from_log_odds(log_odds: float) -> int:
-    """Probability in thousandths, never quite certain: 1 to 999."""
+    """Convert log odds to a probability in thousandths, clamped to 1 to 999."""
     probability = 1.0 / (1.0 + exp(-max(-30.0, min(30.0, log_odds))))
     return max(1, min(999, round(1_000 * probability)))
 
 
 def surely_greater(bad: int, total: int, than_bad: int, than_total: int, margin: float) -> bool:
-    """Whether one share is above another by ``margin`` with 99 % (normal approximation, smoothed)."""
+    """Check whether one ratio exceeds another by ``margin`` at 99 % confidence.
+
+    It uses a smoothed normal approximation.
+    """
     if total <= 0 or than_total <= 0:
         return False
     first, second = (bad + 0.5) / (total + 1.0), (than_bad + 0.5) / (than_total + 1.0)

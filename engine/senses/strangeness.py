@@ -1,10 +1,10 @@
-"""How strange each sample of one signal is, from all that the signal has done before (pure).
+"""Anomaly score of each sample of a signal, based on the signal's own history. No I/O.
 
-Several simple judges look at the same value: one at the value alone, some at the value after a recent
-level, each level over another length of past, and one at the value in its season. Each says only
-how seldom it has met anything new, and the digits are added, as Fisher's method adds the logarithms
-of independent probabilities (Fisher 1925). So a familiar value in an unfamiliar place is strange
-too, which it never is to a threshold.
+Several simple detectors see each value. One looks at the value alone, several at the value given a
+moving average of a different length, and one at the value given its seasonal phase. Each reports
+how rarely it has seen a novel value, as -log10. The scores are added, as Fisher's method adds the
+logarithms of independent probabilities (Fisher 1925). A familiar value in an unfamiliar context is
+therefore anomalous too, which a threshold cannot detect.
 """
 
 from collections import deque
@@ -15,15 +15,15 @@ from engine.senses.sample import is_sample
 from engine.senses.season import Season
 
 MOST_SURPRISE = 15.0
-"""Digits of improbability beyond which nothing more can be said."""
+"""The cap on the anomaly score, which is -log10 of a probability."""
 LEVELS = (1, 4, 16, 64)
-"""How many samples each recent level averages; 1 is the value before."""
+"""The length in samples of each moving average. A length of 1 is the previous value."""
 WARM_UP = 150
-"""Samples before anything is called strange: until then most things are new."""
+"""Number of samples before any score is reported. Until then most values are novel."""
 
 
 class Strangeness:
-    """The judge of one signal; feed it every sample in order."""
+    """Computes the anomaly scores of one signal. Pass it every sample in order."""
 
     def __init__(self) -> None:
         self._reach = Reach()
@@ -33,10 +33,10 @@ class Strangeness:
         self._season = Season()
         self._seen = 0
         self.gaps = 0
-        """Values that were no samples: they are judged 0 and teach nothing."""
+        """Number of invalid samples. They score 0 and are not learnt."""
 
     def score(self, value: float) -> float:
-        """How strange ``value`` is: digits of improbability, 0 (usual) to 15."""
+        """Learn ``value`` and return its anomaly score, from 0 (normal) to 15, as -log10 of a probability."""
         if not is_sample(value):
             self.gaps += 1
             return 0.0
@@ -56,10 +56,10 @@ class Strangeness:
 
 
 class Excursions:
-    """Lets an excursion speak when it begins and when it grows stranger, not while it lasts.
+    """Passes a score only when an anomaly begins or gets worse, and suppresses it while the anomaly lasts.
 
-    A score is let through when it is above every other of the recent past, which is a share of all
-    that was seen: a signal watched for a month may be quiet about one thing for a day.
+    A score passes if it exceeds all recent scores. The recent window is a fraction of the whole
+    history, so after a month of monitoring, repeats are suppressed for about a day.
     """
 
     RECENT_SHARE = 0.03
@@ -70,7 +70,7 @@ class Excursions:
         self._seen = 0
 
     def new(self, score: float) -> float:
-        """``score`` when nothing recent was as strange, else 0."""
+        """Return ``score`` if it is higher than all recent scores, or else 0."""
         self._seen += 1
         recent = max(self.LEAST_RECENT, self.RECENT_SHARE * self._seen)
         while self._highest and self._highest[0][0] < self._seen - recent:
