@@ -1,4 +1,4 @@
-"""The control room: the screens that show the engine to people, and the store behind them."""
+"""User interfaces for the engine: the terminal console, the 3D window and their shared state."""
 
 from engine.former_names import install
 

@@ -1,1 +1,1 @@
-"""The commands that open a screen."""
+"""The commands that open the terminal console or the 3D window."""

@@ -1,4 +1,4 @@
-"""``main.py console``: the terminal screen of a running engine, or its story line by line."""
+"""``main.py console``: show a running engine in the terminal, or print its events as text."""
 
 import argparse
 import asyncio
@@ -20,11 +20,10 @@ if TYPE_CHECKING:
     from controlroom.shared.known_fleets import KnownFleets
 
 LEAVE_RUNNING = 3
-"""Exit code of a console that was asked ``--with-run`` and told to leave the run as it is."""
+"""Exit code when the console was started ``--with-run`` and the user leaves the instance running."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """What the command takes."""
     add_place(parser)
     parser.add_argument(
         "--all",
@@ -44,7 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Show the console until the viewer leaves; the result is the exit code."""
+    """Show the console until the user quits, and return the exit code."""
     place: PlaceLike
     names_one = any((args.connect, args.run_dir, args.replay, args.token_file, args.with_run))
     if args.all and names_one:
@@ -73,7 +72,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _show_all(args: argparse.Namespace, known: "KnownFleets") -> int:
-    """Show every fleet that is ``known``, and each that the viewer opens."""
+    """Show the list of all ``known`` fleets, from which the user can open each one."""
     from controlroom.shared.fleet_poller import FleetPoller
 
     watch = FleetPoller(known, _unix_ms)
@@ -100,14 +99,14 @@ def _unix_ms() -> int:
 
 
 def _no_terminal() -> str:
-    """Why no screen can be drawn; empty where one can."""
+    """Return an error message if the output is not a terminal, otherwise an empty string."""
     # Textual draws on standard error.
     is_one = sys.stdout.isatty() and sys.stderr.isatty()
     return "" if is_one else "this is no terminal: use --plain for a pipe"
 
 
 def _sight(args: argparse.Namespace, place: PlaceLike) -> "Sight":
-    """``place``, and what can be asked there."""
+    """Bundle the engine ``place`` with its callbacks for history, questions and service aliases."""
     from controlroom.console.app import Sight
 
     return Sight(
@@ -133,10 +132,10 @@ async def _tell(place: PlaceLike) -> None:
 
 
 def _whose(args: argparse.Namespace, place: PlaceLike) -> Path:
-    """The folder or the ledger of what the console shows.
+    """Return the data directory of the displayed engine, or the ledger file of a replay.
 
     Raises:
-        ValueError: it is on another machine, or there is none yet.
+        ValueError: The ledger is on another machine or does not exist yet.
     """
     if args.replay is not None:
         return Path(args.replay)
@@ -149,7 +148,7 @@ def _whose(args: argparse.Namespace, place: PlaceLike) -> Path:
 
 
 def _name_sender(args: argparse.Namespace, place: PlaceLike) -> "NameSender | None":
-    """What has a service known by another name; None where its settings are on another machine."""
+    """Return the callback that sets a service alias, or None if the settings are on another machine."""
     if not isinstance(place, Place) or (args.connect and args.run_dir is None):
         return None
     return lambda service, name: args.name_sender(place.paths().root, service, name)
@@ -178,10 +177,10 @@ def _show(args: argparse.Namespace, place: PlaceLike) -> int:
 
 
 def _keymap(keys: Path | None) -> dict[str, str]:
-    """The viewer's own keys.
+    """Load the user's custom key bindings.
 
     Raises:
-        BadKeymap: they cannot be used.
+        BadKeymap: The keymap file is invalid.
     """
     from controlroom.console.app import own_key_ids
     from controlroom.shared.keymap import default_keymap_path, read_keymap
@@ -191,8 +190,8 @@ def _keymap(keys: Path | None) -> dict[str, str]:
 
 
 async def until_left(console: "ConsoleApp") -> "Leave | None":
-    """Show it until the viewer leaves, or somebody ends us: the terminal is then as it was before."""
-    with suppress(NotImplementedError):  # Windows has no such request.
+    """Run the console until the user quits or SIGTERM arrives, then restore the terminal."""
+    with suppress(NotImplementedError):  # Windows has no signal handlers in asyncio.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, console.exit)
     return await console.run_async()
 

@@ -1,4 +1,4 @@
-"""What every screen's command line shares: which run to look at, with which keys."""
+"""Command-line options shared by the console and the window: engine selection and key bindings."""
 
 import argparse
 from pathlib import Path
@@ -43,10 +43,12 @@ def add_place(parser: argparse.ArgumentParser) -> None:
 
 
 def place_named(args: argparse.Namespace) -> Place | Afar:
-    """Where ``args`` say that the engine is: a run of this machine, or one that accepted its user's key.
+    """Return the engine that ``args`` select: a local instance or a remote engine.
+
+    A remote engine must have accepted the user's key before.
 
     Raises:
-        ValueError: nothing can be there, or the key cannot be used.
+        ValueError: The address or the combination of options is invalid, or the key is unusable.
     """
     connect: str = args.connect or ""
     if connect and "://" not in connect and args.token_file is not None:

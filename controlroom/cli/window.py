@@ -1,4 +1,4 @@
-"""``main.py window``: the 3D window on a running engine, or on a recorded run."""
+"""``main.py window``: show a running engine or a recording in the 3D window."""
 
 import argparse
 import os
@@ -11,12 +11,11 @@ from engine.stream.recording import Recording
 from engine.stream.runs import Place
 
 PACKAGES = ("PySide6", "pyvista", "pyvistaqt", "imageio")
-"""What the extra ``window`` brings, by the names that are imported."""
+"""Import names of the packages that the optional dependency group ``window`` installs."""
 QUALITIES = ("auto", "high", "low")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """What the command takes."""
     add_place(parser)
     parser.add_argument(
         "--all",
@@ -46,7 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Show the window until the viewer leaves; the result is the exit code."""
+    """Show the window until the user closes it, and return the exit code."""
     args.ensure(("window",), PACKAGES, install=not args.no_install)
     os.environ["QT_API"] = "pyside6"
     try:
@@ -88,7 +87,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _show_all(args: argparse.Namespace) -> int:
-    """Show the list of all fleets; each is opened as this command opens one, with the same options."""
+    """Show the list of all fleets. Each fleet opens in its own window with the same options."""
     from controlroom.shared.fleet_poller import Fleet, FleetPoller
     from controlroom.shared.known_fleets import KnownFleets
     from controlroom.window.qt.fleets import run_fleets
@@ -103,7 +102,7 @@ def _show_all(args: argparse.Namespace) -> int:
 
 
 def _record(args: argparse.Namespace, recording: Recording | None) -> int:
-    """Make a film of a recording."""
+    """Render a recording to a video file, and return the exit code."""
     if recording is None:
         return _refused("--record makes a film of a recording: add --replay LEDGER")
     from controlroom.window.qt.film import CannotRecord, Film, record

@@ -1,1 +1,1 @@
-"""The terminal console: pure drawing (``draw``), one widget that shows lines, and the app."""
+"""The terminal console: text rendering (``draw``), a widget that displays lines, and the app."""

@@ -1,4 +1,4 @@
-"""A question in the viewer's own words, and the answer, which may get better while he reads it."""
+"""Dialogs for asking a free-text question and reading the answer as it is updated."""
 
 from collections.abc import Callable, Generator, Iterator
 from typing import ClassVar, cast
@@ -16,38 +16,39 @@ from controlroom.console.literal import literal
 
 Judge = Callable[[bool], None]
 Answer = Callable[[str, int], Iterator[str]]
-"""Answers a question in lines of a width; each answer takes the last one's place. Raises a ``ValueError``
-that says why it cannot. A generator may end with what notes whether the answer helped."""
+"""Callback that answers a question, wrapped to a given width.
+
+Each yielded text replaces the previous one. The callback raises ``ValueError`` with the reason if
+it cannot answer. A generator may return a function that records whether the answer was helpful.
+"""
 KEYS = "y copies   escape closes"
 LONGEST = 500
 WIDEST = 100
 _INSET = 12
-"""Columns beside and around the text."""
+"""Terminal columns taken by the margin, border and padding around the text."""
 
 
 class QuestionInput(ClosesOnce[str | None], ModalScreen[str | None]):
-    """One line to ask; None when the viewer thinks better of it."""
+    """Dialog with a one-line input for a question. Its result is None if the user cancels."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "cancel", "Cancel")]
 
     def compose(self) -> ComposeResult:
-        """A box with an input."""
         with Vertical(classes="box"):
             yield Label("Ask about the fleet, an incident or the past", classes="box-title")
             yield Input(max_length=LONGEST, placeholder="what is going on?")
             yield Label("enter asks   escape cancels", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Done."""
+        """Close the dialog and return the entered question."""
         self.dismiss(event.value.strip())
 
     def action_cancel(self) -> None:
-        """Never mind."""
         self.dismiss(None)
 
 
 class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
-    """The newest answer whole, to be read and copied."""
+    """Dialog that shows the latest version of an answer and lets the user copy it."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,enter,q", "dismiss", "Close"),
@@ -66,14 +67,13 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
         self._judge: Judge | None = None
 
     def compose(self) -> ComposeResult:
-        """A box that scrolls."""
         with VerticalScroll(classes="box"):
             yield Label(literal(self._question or "What is going on?"), classes="box-title")
             yield self._text
             yield self._keys
 
     def on_mount(self) -> None:
-        """Look it up beside the screen."""
+        """Start fetching the answer in a background thread."""
         self._look_up(min(WIDEST, self.app.size.width - _INSET))
 
     @work(thread=True)
@@ -98,19 +98,19 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
         self._keys.update(f"+ it helped   - it did not   {KEYS}")
 
     def action_judge(self, helped: bool) -> None:
-        """Note whether the model's words helped."""
+        """Record whether the user found the LLM's answer helpful."""
         if self._judge is not None:
             self._judge(helped)
             self.app.notify("noted: main.py models counts it", timeout=2)
 
     def action_copy(self) -> None:
-        """To the clipboard of the terminal."""
+        """Copy the answer to the terminal's clipboard."""
         self.app.copy_to_clipboard(self._said)
         self.app.notify("copied", timeout=2)
 
 
 class _Told:
-    """Answers, and what their generator ends with."""
+    """Iterable of answer versions that keeps the generator's return value in ``judge``."""
 
     def __init__(self, answers: Iterator[str]) -> None:
         self._answers = answers

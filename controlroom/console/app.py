@@ -1,4 +1,4 @@
-"""The console: one timer paints what the store shows, and keys become signed commands."""
+"""The console app: a timer redraws the state from the store, and keys send signed commands."""
 
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -50,22 +50,22 @@ ABOUT_INCIDENTS = frozenset(
         "is_another",
     }
 )
-"""Actions that mean nothing where their incident is not in sight: in the Deploy mode, and in the past."""
+"""Actions that are disabled when the live incident is not visible (Deploy and History modes)."""
 PAINTED = IncidentScreen | DeployScreen | HistoryScreen
-"""Screens that show what the store has."""
+"""The screen classes that are redrawn from the store on every frame."""
 
 
 class Leave(StrEnum):
-    """How the viewer left the console."""
+    """The user's choice when quitting the console."""
 
     ALONE = "alone"
-    """The console closes and everything else goes on."""
+    """Close only the console and leave everything else running."""
     STOP = "stop"
-    """Whoever started the console shall stop everything."""
+    """Tell the process that started the console to stop everything."""
 
 
 class Sight(NamedTuple):
-    """An engine, and what can be asked about it: see ``ConsoleApp``."""
+    """The engine to display, with its callbacks. ``ConsoleApp`` describes the fields."""
 
     place: PlaceLike
     past: OpenPast | None = None
@@ -74,22 +74,23 @@ class Sight(NamedTuple):
 
 
 class Leaving(Question):
-    """Asks what becomes of the run that was started together with the console."""
+    """Dialog that asks whether to stop the instance that was started together with the console."""
 
 
 class ConsoleApp(App[Leave]):
-    """The terminal screen of one engine.
+    """The terminal UI for one engine.
 
     Args:
-        place: where to look for the engine, its token and the operator's key.
-        started_by_up: whether leaving must ask what becomes of the run.
-        keymap: the viewer's own keys, by what they do.
-        zone: time zone of the clock on the screen; the machine's own without it.
-        past: opens the ledger of what is shown; without it there is no history.
-        answer: answers questions about it; without it none can be asked.
-        name_sender: has a service known by a name from the telemetry; without it, nobody is asked for a key.
-        monotonic_ns: the clock that ages are told by.
-        unix_ms: the clock that commands are stamped by.
+        place: Where to find the engine, its token and the operator's key.
+        started_by_up: Whether to ask on exit if the instance should be stopped.
+        keymap: The user's custom keys, by action.
+        zone: Time zone of displayed times. Defaults to local time.
+        past: Opens the engine's ledger. If None, the History mode is disabled.
+        answer: Answers free-text questions. If None, asking is disabled.
+        name_sender: Sets a name seen in telemetry as a service's alias. If None, the keys for this
+            are disabled.
+        monotonic_ns: Clock used to measure the age of data.
+        unix_ms: Clock used to timestamp commands.
     """
 
     TITLE = "Incident Commander"
@@ -121,7 +122,7 @@ class ConsoleApp(App[Leave]):
         self._attend_to(Sight(place, past, answer, name_sender))
 
     def look_at(self, sight: Sight) -> None:
-        """Show another engine from now on, of which nothing is known yet; its link is not started."""
+        """Switch to another engine with an empty store. Does not start the connection."""
         self.place = sight.place
         self.store = Store(replayed=isinstance(sight.place, Replayed))
         self._attend_to(sight)
@@ -135,13 +136,13 @@ class ConsoleApp(App[Leave]):
         self._naming = Naming(self, self.store, sight.name_sender, self._monotonic_ns)
 
     async def on_event(self, event: events.Event) -> None:
-        """Note when a key was pressed: it answers what was on the screen then."""
+        """Record the time of each key press, to match it to the prompt that was visible then."""
         if isinstance(event, events.Key):
             self._naming.pressed_ns = round(event.time * 1e9)
         await super().on_event(event)
 
     def on_mount(self) -> None:
-        """Open the screen, start the link and the one timer."""
+        """Open the first screen, connect to the engine and start the redraw timer."""
         self.register_theme(THEME)
         self.theme = THEME.name
         self.set_keymap(self._own_keys)
@@ -161,24 +162,24 @@ class ConsoleApp(App[Leave]):
         timeout: float | None = None,
         markup: bool = False,
     ) -> None:
-        """Say something for a moment: as text, since names and reasons of others stand in it."""
+        """Show a toast message, as plain text by default because it may contain untrusted input."""
         message = message if markup else plain_lines(message)
         super().notify(message, title=title, severity=severity, timeout=timeout, markup=markup)
 
-    # --- following the engine -----------------------------------------------------------------
+    # --- connection to the engine -----------------------------------------------------------------
 
     def _start_link(self) -> None:
         self.run_worker(self._link.run(), name="link", exclusive=True, exit_on_error=False)
 
     def on_worker_state_changed(self, event: Worker.StateChanged) -> None:
-        """A link that breaks by a bug of ours is told and started again: the screen stays."""
+        """Report an unexpected exception in the connection worker, and restart it after 1 s."""
         if event.worker.name == "link" and event.state is WorkerState.ERROR:
             self.log.error("link failed", error=repr(event.worker.error))
             self.notify(f"the link failed: {event.worker.error!r}", severity="error")
             self.set_timer(1.0, self._start_link)
 
     def _frame(self) -> None:
-        """Paint what has changed since the last frame."""
+        """Show new replies and redraw whatever changed since the last frame."""
         for reply in self.store.replies():
             self._hand.tell(reply)
         for said in self.store.news():
@@ -215,7 +216,7 @@ class ConsoleApp(App[Leave]):
         )
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Which keys mean something now: ``None`` greys a key, ``False`` takes it away."""
+        """Return True if ``action`` is available now, None to grey out its key, or False to hide it."""
         live = self.store.live
         if self._is_elsewhere(action):
             return False
@@ -244,21 +245,21 @@ class ConsoleApp(App[Leave]):
                 return True
 
     def _is_elsewhere(self, action: str) -> bool:
-        """Whether ``action`` is about what another screen shows, or about what there is not."""
+        """Check whether ``action`` belongs to another screen or has nothing to act on."""
         if action == "next_incident" and not self.store.live.beside:
             return True
         if isinstance(self.screen, HistoryScreen | PastScreen):
             return action in ABOUT_INCIDENTS or action == "pause"
         return isinstance(self.screen, DeployScreen) and action in ABOUT_INCIDENTS
 
-    # --- commands -----------------------------------------------------------------------------
+    # --- commands ---------------------------------------------------------------------------------
 
     def action_next_incident(self) -> None:
-        """Look at another one of those that are open."""
+        """Switch to the next open incident."""
         self.store.look_at_next()
 
     def action_approve(self) -> None:
-        """Say yes to the plan that is shown; where another one waits for that, show it first."""
+        """Approve the displayed plan. If another incident awaits approval instead, switch to it first."""
         live = self.store.live
         if not orders.can_answer(live) and (waiting := orders.asks_beside(live)):
             self.store.look_at(waiting)
@@ -267,17 +268,17 @@ class ConsoleApp(App[Leave]):
         )
 
     def action_refuse(self) -> None:
-        """Say no to the plan that is shown."""
+        """Reject the displayed plan."""
         self._hand.about_plan(
             "Refuse this plan?", "refusal", lambda by, shown, now: by.refuse(shown, now)
         )
 
     def action_undo(self) -> None:
-        """Fire the undo of the plan that is shown."""
+        """Request the undo of the displayed plan."""
         self._hand.about_plan("Undo this plan?", "undo", lambda by, shown, now: by.undo(shown, now))
 
     def action_take_over(self) -> None:
-        """Take the incident out of the swarm's hands."""
+        """Take manual control of the incident, so that the swarm only monitors it."""
         self._hand.about_plan(
             "Take this incident over? The swarm then only watches.",
             "take-over",
@@ -294,7 +295,7 @@ class ConsoleApp(App[Leave]):
         )
 
     def action_thaw(self) -> None:
-        """Let automation go on."""
+        """Unfreeze automation."""
         self._hand.turn(
             "Thaw: let automation go on?",
             "The swarm may act again, as far as the policy lets it.",
@@ -303,54 +304,54 @@ class ConsoleApp(App[Leave]):
         )
 
     def action_drill(self) -> None:
-        """Break something for real."""
+        """Start a drill, which injects a real fault."""
         self._hand.drill(self._unix_ms())
 
     def action_acknowledge(self) -> None:
-        """Say that he looks after the incident, so that nobody else is woken."""
+        """Acknowledge the incident, so that nobody else is paged."""
         self._hand.acknowledge()
 
     def action_note(self) -> None:
-        """Write a remark into the record."""
+        """Add a note to the incident's record."""
         self._hand.note()
 
     def action_is_that(self) -> None:
-        """Say yes to what is asked about a name in the telemetry."""
+        """Confirm the suggested service for an unknown name in the telemetry."""
         self._naming.agree()
 
     def action_is_none(self) -> None:
-        """Say that a name in the telemetry is no service here."""
+        """Mark an unknown name in the telemetry as not belonging to this fleet."""
         self._naming.disown()
 
     def action_is_another(self) -> None:
-        """Choose the service that a name in the telemetry means."""
+        """Let the user pick the service that an unknown name in the telemetry belongs to."""
         self._naming.choose()
 
-    # --- looking ------------------------------------------------------------------------------
+    # --- navigation -------------------------------------------------------------------------------
 
     def action_pause(self) -> None:
-        """Hold what is shown, or go on live."""
+        """Pause the display, or resume live updates."""
         if self.store.paused:
             self.store.resume()
         else:
             self.store.pause()
 
     def action_step(self, by: int) -> None:
-        """Look at an earlier or later state."""
+        """Step to an earlier or later state."""
         self.store.step(by)
 
     def action_deploy(self) -> None:
-        """Go to the Deploy mode."""
+        """Switch to the Deploy mode."""
         if not isinstance(self.screen, DeployScreen):
             self.push_screen(DeployScreen(self.store, self._hand, self._zone))
 
     def action_history(self) -> None:
-        """Go to the History mode."""
+        """Switch to the History mode."""
         if self._past is not None:
             self.push_screen(HistoryScreen(self._past, self._zone))
 
     def action_ask(self) -> None:
-        """Ask about what is shown, or about the past."""
+        """Prompt for a question about the current state or past incidents, and show the answer."""
         answer = self._answer
         if answer is None:
             return
@@ -362,7 +363,7 @@ class ConsoleApp(App[Leave]):
         self.push_screen(QuestionInput(), show)
 
     def action_copy(self) -> None:
-        """Copy what is chosen."""
+        """Copy the selected item to the clipboard."""
         screen = self.screen
         text = ""
         if isinstance(screen, PAINTED):
@@ -373,7 +374,7 @@ class ConsoleApp(App[Leave]):
             self.notify(f"copied {lines} line{'s' if lines > 1 else ''}", timeout=2)
 
     def on_panel_opened(self, message: Panel.Opened) -> None:
-        """Show the chosen thing whole."""
+        """Show the full text of the selected item in a dialog."""
         screen = self.screen
         if isinstance(screen, PAINTED):
             text = screen.chosen_text(self.store.shown)
@@ -381,11 +382,11 @@ class ConsoleApp(App[Leave]):
                 self.push_screen(Details(message.panel.title, text))
 
     def action_sources(self) -> None:
-        """Show when each source of telemetry last spoke, and what was left out."""
+        """Show when each telemetry source last sent data, and how much was dropped."""
         self.push_screen(Details("sources", sources_text(self.store.shown, self._zone)))
 
     def action_keys(self) -> None:
-        """Show which key does what, the viewer's own keys included."""
+        """Show the key bindings, including the user's custom keys."""
         commanding: list[str] = []
         moving: list[str] = []
         for _, binding, enabled, _ in self.screen.active_bindings.values():
@@ -397,7 +398,7 @@ class ConsoleApp(App[Leave]):
         self.push_screen(Details("keys", "\n".join([*commanding, "", *moving, "", legend])))
 
     def action_leave(self) -> None:
-        """Quit; asks what becomes of the run when it was started together with the console."""
+        """Quit. If an instance was started together with the console, first ask whether to stop it."""
         if not self._started_by_up:
             self.exit(Leave.ALONE)
             return
@@ -420,14 +421,14 @@ class ConsoleApp(App[Leave]):
         )
 
     def action_interrupt(self) -> None:
-        """Ctrl-C: quit; a second one, while it is asked what becomes of the run, stops everything."""
+        """Handle Ctrl-C: quit, or stop everything if the exit dialog is already open."""
         if isinstance(self.screen, Leaving):
             self.screen.dismiss(Leave.STOP.value)
         else:
             self.action_leave()
 
     def get_system_commands(self, screen: Screen[object]) -> Iterable[SystemCommand]:
-        """All keys that mean something now, in the command palette, and Textual's own."""
+        """Yield the command palette entries: all enabled key actions and Textual's own commands."""
         for _, binding, enabled, _ in screen.active_bindings.values():
             if binding.id in own_key_ids() and enabled:
                 action = binding.action
@@ -443,7 +444,7 @@ class ConsoleApp(App[Leave]):
 
 
 def own_key_ids() -> set[str]:
-    """What a keymap file may name."""
+    """Return the binding IDs that a keymap file may override."""
     bindings = [
         *(*ConsoleApp.BINDINGS, *Panel.BINDINGS, *DeployScreen.BINDINGS),
         *(*HistoryScreen.BINDINGS, *PastScreen.BINDINGS),

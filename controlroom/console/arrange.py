@@ -1,7 +1,7 @@
-"""Which panel lies where, at any size of the terminal (pure).
+"""Layout of the console's panels for any terminal size. No I/O.
 
-Room goes to what matters most: the plan that may want an answer, the fleet, the story, the
-council, the chart, the ledger; what does not get its least height is left out whole.
+Space is assigned in order of priority: the plan (which may need approval), the fleet, the timeline,
+the agents, the chart and the ledger. A panel that does not get its minimum height is hidden.
 """
 
 from typing import NamedTuple
@@ -14,7 +14,7 @@ GAP = 1
 
 
 class Box(NamedTuple):
-    """Where a panel lies, in cells, its title line included."""
+    """Position and size of a panel in terminal cells, including its title line."""
 
     x: int
     y: int
@@ -23,7 +23,7 @@ class Box(NamedTuple):
 
 
 class Wishes(NamedTuple):
-    """How many lines each panel would like to show, its title not counted."""
+    """Preferred number of lines of each panel, excluding its title."""
 
     plan: int
     fleet: int
@@ -31,12 +31,12 @@ class Wishes(NamedTuple):
 
 
 def is_too_small(width: int, height: int) -> bool:
-    """Whether a terminal has no room for the incident screen."""
+    """Check whether the terminal is too small for the incident screen."""
     return width < LEAST_WIDTH or height < LEAST_HEIGHT
 
 
 def arrange(width: int, height: int, wishes: Wishes) -> dict[str, Box]:
-    """The boxes of the panels that fit into ``width`` × ``height`` cells."""
+    """Return the rectangle of each panel that fits into ``width`` × ``height`` cells."""
     if width < TWO_COLUMNS:
         return _one_column(width, height, wishes)
     if width < THREE_COLUMNS:
@@ -57,7 +57,7 @@ def arrange(width: int, height: int, wishes: Wishes) -> dict[str, Box]:
 
 
 _Wish = tuple[str, int, int]
-"""A panel, the height it would like and the least it can use."""
+"""A panel's name, preferred height and minimum height."""
 
 
 def _story(height: int, wishes: Wishes) -> list[_Wish]:
@@ -83,7 +83,7 @@ def _one_column(width: int, height: int, wishes: Wishes) -> dict[str, Box]:
 
 
 def _stack(x: int, width: int, height: int, wishes: list[_Wish]) -> dict[str, Box]:
-    """Panels on top of each other, as many as fit; the last one takes what is left."""
+    """Stack as many panels as fit vertically. The last panel gets the remaining height."""
     boxes: dict[str, Box] = {}
     y = 0
     for name, wanted, least in wishes:

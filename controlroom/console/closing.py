@@ -1,4 +1,4 @@
-"""Screens that a key closes: they close once, however many keys were struck meanwhile."""
+"""Base class for screens that must close only once, even if several key presses are queued."""
 
 from typing import TypeVar
 
@@ -9,14 +9,15 @@ Result = TypeVar("Result")
 
 
 class ClosesOnce(Screen[Result]):
-    """A screen that takes only itself away.
+    """A screen whose ``dismiss`` never closes another screen.
 
-    Textual's ``dismiss`` takes away whatever lies on top. A second key that was on its way when the
-    first one closed the screen would so close the one below too, and answer a question twice.
+    Textual's ``dismiss`` closes whichever screen is on top. A second key press that was queued when
+    the first one closed the screen would therefore also close the screen below, and answer a dialog
+    twice.
     """
 
     def dismiss(self, result: Result | None = None) -> AwaitComplete:
-        """Close with ``result``; nothing more once it is closed."""
+        """Close the screen with ``result``. Does nothing if the screen is no longer on top."""
         if self.app.screen is not self:
             return AwaitComplete()
         return super().dismiss(result)

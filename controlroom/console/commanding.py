@@ -1,4 +1,4 @@
-"""From a key to a signed command: ask once, hold what was shown, sign, send, tell what came of it."""
+"""Operator commands in the console: confirm, sign, send and display the engine's reply."""
 
 from collections.abc import Callable
 from typing import Any
@@ -19,7 +19,7 @@ SURE = (Choice("y", "yes", "yes"),)
 
 
 class Commanding:
-    """The console's hand: everything that leaves it towards the engine."""
+    """Sender of all commands from the console to the engine."""
 
     def __init__(
         self,
@@ -35,7 +35,10 @@ class Commanding:
         self._hand = Hand(place, unix_ms)
 
     def about_plan(self, title: str, what: str, order: PlanOrder) -> None:
-        """Ask about exactly what is shown; what has moved on meanwhile makes the question void."""
+        """Ask for confirmation of a command on the displayed plan, then send the command.
+
+        The dialog is invalidated if the incident or the plan changes in the meantime.
+        """
         store = self._store
         row = store.shown.incident
         if row is None:
@@ -61,7 +64,10 @@ class Commanding:
         self._app.push_screen(question, answered)
 
     def turn(self, title: str, about: str, what: str, order: PlainOrder) -> None:
-        """Ask whether to freeze or to thaw; void once somebody else has done it."""
+        """Ask for confirmation of a freeze or unfreeze, then send the command.
+
+        The dialog is invalidated if another operator makes the same change first.
+        """
         before = orders.is_frozen(self._store.live)
 
         def answered(answer: str | None) -> None:
@@ -80,14 +86,14 @@ class Commanding:
         self._app.push_screen(question, answered)
 
     def acknowledge(self) -> None:
-        """Say that the operator looks after the incident that is shown; it asks nothing, and lapses."""
+        """Acknowledge the displayed incident without a confirmation. The acknowledgement expires."""
         row = self._store.shown.incident
         if row is not None:
             incident = IncidentKey(row.key)
             self._leave("word", lambda by, now_ms: by.acknowledge(incident, now_ms))
 
     def note(self) -> None:
-        """Ask for a remark about the incident that is shown."""
+        """Prompt for a note on the displayed incident, and send it."""
         row = self._store.shown.incident
         if row is None:
             return
@@ -100,7 +106,7 @@ class Commanding:
         self._app.push_screen(NoteInput(), written)
 
     def drill(self, now_ms: int) -> None:
-        """Ask which drill, and then whether really; void once somebody else has begun one."""
+        """Let the user pick a drill and confirm it. The dialogs are invalidated if another drill starts."""
         found = drills.offers(self._store.live)
         choices = [Choice(str(n), offer.name, offer.name) for n, offer in enumerate(found, 1)]
         by_name = {offer.name: offer for offer in found}
@@ -130,11 +136,11 @@ class Commanding:
         self._leave("drill", lambda by, now_ms: by.drill(experiment, seed, now_ms))
 
     def deploy(self, what: str, order: PlainOrder) -> None:
-        """Send an order about a deployment, which whoever calls has asked about."""
+        """Send a deployment command. The caller is responsible for asking for confirmation."""
         self._leave(what, order)
 
     def tell(self, reply: Reply) -> None:
-        """Say what the engine answered."""
+        """Show the engine's reply as a toast message."""
         words, good = self._hand.told(reply)
         if good:
             self._app.notify(words, timeout=3)
@@ -142,7 +148,7 @@ class Commanding:
             self._app.notify(words, severity="error")
 
     def _leave(self, what: str, order: PlainOrder) -> None:
-        """Sign an order with the operator's own key, and let it leave."""
+        """Sign a command with the operator's key and send it in the background."""
         try:
             command = self._hand.sign(what, order, self._store.epoch)
         except (NotFound, ValueError) as error:

@@ -1,4 +1,4 @@
-"""The Deploy mode: environments, the newest run with its hazards, the checks, and the way back."""
+"""The Deploy mode: environments, the latest run with its hazards, health checks and rollback."""
 
 from datetime import tzinfo
 from typing import TYPE_CHECKING, ClassVar
@@ -37,7 +37,7 @@ __all__ = ["DeployScreen"]
 PANELS = ("environments", "run", "hazards", "checks", "runs")
 _INSET = 2
 SHORT = 30
-"""Below so many lines the hazards and the history make room."""
+"""Terminal height below which the hazards and history panels are hidden."""
 SURE = (Choice("y", "yes", "yes"),)
 _ACTIONS = {
     "plan": DeployVerb.PLAN,
@@ -49,7 +49,7 @@ _ACTIONS = {
 
 
 class DeployScreen(ClosesOnce[None]):
-    """What is deployed where, and what a person may do about it."""
+    """Screen that shows the deployment status of each environment and accepts deployment commands."""
 
     AUTO_FOCUS = "#environments"
     BINDINGS: ClassVar[list[BindingType]] = [
@@ -71,7 +71,7 @@ class DeployScreen(ClosesOnce[None]):
         self._panels = {name: Panel(id=name, choosing=True) for name in PANELS}
 
     def compose(self) -> ComposeResult:
-        """Environments above; run and checks side by side; hazards and runs below."""
+        """Lay out the environments at the top, then run and checks, then hazards and history."""
         panels = self._panels
         yield self._top
         with Vertical(id="deploy"):
@@ -85,19 +85,19 @@ class DeployScreen(ClosesOnce[None]):
         yield Footer(compact=True)
 
     def on_mount(self) -> None:
-        """Name the panels; the environment that needs no account is chosen first."""
+        """Set the panel titles and select the local environment, which needs no cloud account."""
         titles = {"run": "newest run", "checks": "health", "hazards": "plan", "runs": "history"}
         for name, panel in self._panels.items():
             panel.border_title = titles.get(name, name)
         self._panels["environments"].chosen = LOCAL
 
     def on_resize(self) -> None:
-        """Everything is laid out anew."""
+        """Force a redraw, and switch to the compact layout if the terminal is short."""
         self._painted = None
         self.set_class(self.size.height < SHORT, "short")
 
     def paint(self, store: "Store", _now_ns: int) -> None:
-        """Show what ``store`` shows; cheap when nothing has changed."""
+        """Draw the state in ``store``. Returns early if nothing has changed."""
         state, chosen = store.shown, self.chosen
         if self._painted is not None and self._painted == (state, chosen):
             return
@@ -117,28 +117,28 @@ class DeployScreen(ClosesOnce[None]):
 
     @property
     def chosen(self) -> str:
-        """The environment that orders are about."""
+        """The selected environment, to which commands apply."""
         return self._panels["environments"].chosen or LOCAL
 
     def chosen_text(self, _state: ScreenState) -> str:
-        """What the viewer would copy."""
+        """Return the selected text of the focused panel, for the clipboard."""
         panel = self.focused
         return panel.chosen_text if isinstance(panel, Panel) else ""
 
     def _width(self, name: str) -> int:
         return max(20, self._panels[name].size.width or self.size.width - _INSET)
 
-    # --- orders ---------------------------------------------------------------------------------
+    # --- commands ---------------------------------------------------------------------------------
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Which keys mean something now."""
+        """Return True if ``action`` is available now, or None to grey out its key."""
         if action != "order":
             return True
         row = row_of(self._store.live, self.chosen)
         return not why_not(row, meant(row, _ACTIONS[str(parameters[0])])) or None
 
     def action_order(self, name: str) -> None:
-        """Order something of the chosen environment; whatever can hurt is asked about first."""
+        """Send a command for the selected environment. Risky commands need a confirmation first."""
         verb = meant(row_of(self._store.live, self.chosen), _ACTIONS[name])
         row = row_of(self._store.shown, self.chosen)
         if (reason := why_not(row, verb)) or row is None:
@@ -181,5 +181,5 @@ class DeployScreen(ClosesOnce[None]):
         )
 
     def action_leave(self) -> None:
-        """Back to the incident."""
+        """Return to the incident screen."""
         self.dismiss()

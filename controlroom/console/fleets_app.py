@@ -1,4 +1,4 @@
-"""The console over several fleets: a list of all, and each as the console shows one alone."""
+"""The multi-fleet console: a list of all fleets, each of which opens in the usual console view."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -14,18 +14,18 @@ from engine.stream.runs import Place
 __all__ = ["FleetsApp"]
 
 ABOUT_ONE = ABOUT_INCIDENTS | {"freeze", "thaw", "pause", "copy", "ask", "sources"}
-"""Actions that mean nothing before a fleet is open."""
+"""Actions that are disabled until a fleet is opened."""
 
 
 class FleetsApp(ConsoleApp):
-    """The terminal screen of several engines.
+    """The terminal UI for several engines.
 
     Args:
-        watch: looks at all of them.
-        sight: what can be asked about one.
-        keymap: the viewer's own keys, by what they do.
-        zone: time zone of the clock on the screen; the machine's own without it.
-        unix_ms: the clock that commands are stamped by.
+        watch: Polls the status of all fleets.
+        sight: Returns the engine and the callbacks for one fleet.
+        keymap: The user's custom keys, by action.
+        zone: Time zone of displayed times. Defaults to local time.
+        unix_ms: Clock used to timestamp commands.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class FleetsApp(ConsoleApp):
         self.fleets = watch
         self._sight = sight
         self._open = False
-        """Whether one fleet is looked at."""
+        """Whether a single fleet is currently open."""
 
     def _open_first(self) -> None:
         self.push_screen(FleetsScreen(self.fleets, self._unix_ms, self._zone))
@@ -51,7 +51,7 @@ class FleetsApp(ConsoleApp):
         self.run_worker(self.fleets.run(), name="fleets", group="fleets", exit_on_error=False)
 
     def on_worker_state_changed(self, event: Worker.StateChanged) -> None:
-        """The look at all of them goes on, whatever befell it; Textual tells ``ConsoleApp`` of links."""
+        """Restart the fleet poller if it crashed. Textual also calls the handler of ``ConsoleApp``."""
         if event.worker.name == "fleets" and event.state is WorkerState.ERROR:
             self.notify(f"looking for fleets failed: {event.worker.error!r}", severity="error")
             self.set_timer(1.0, self._start_watch)
@@ -65,15 +65,15 @@ class FleetsApp(ConsoleApp):
                 screen.paint()
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Which keys mean something now."""
+        """Hide single-fleet actions while the list is shown; otherwise defer to ``ConsoleApp``."""
         if not self._open and action in ABOUT_ONE:
             return False
         return super().check_action(action, parameters)
 
-    # --- opening one, and coming back -------------------------------------------------------------
+    # --- opening and closing a fleet --------------------------------------------------------------
 
     def on_fleets_screen_wanted(self, message: FleetsScreen.Wanted) -> None:
-        """Open a fleet."""
+        """Open the selected fleet and connect to its engine."""
         fleet = self.fleets.fleet(message.key)
         if fleet is None or self._open:
             return
@@ -86,7 +86,7 @@ class FleetsApp(ConsoleApp):
 
     def _came_back(self, _: None) -> None:
         self._open = False
-        self.workers.cancel_group(self, "default")  # Its link.
+        self.workers.cancel_group(self, "default")  # Closes the fleet's connection.
         self.look_at(Sight(Place()))
 
     def _start_link(self) -> None:

@@ -1,4 +1,4 @@
-"""All fleets on one screen, the worst first, and the screen of the one that was opened from there."""
+"""The fleet list screen, worst fleet first, and the screen of a fleet opened from that list."""
 
 from collections.abc import Callable
 from datetime import tzinfo
@@ -29,7 +29,7 @@ STILL_THERE = "only a run that has ended leaves the list; an engine elsewhere do
 
 
 class FleetsScreen(Screen[None]):
-    """One line a fleet; the chosen one is opened."""
+    """Screen with one line per fleet, from which the user opens a fleet."""
 
     AUTO_FOCUS = "#fleets"
     BINDINGS: ClassVar[list[BindingType]] = [
@@ -38,7 +38,7 @@ class FleetsScreen(Screen[None]):
     ]
 
     class Wanted(Message):
-        """The viewer wants to see a fleet whole."""
+        """Message posted when the user opens a fleet."""
 
         def __init__(self, key: str) -> None:
             super().__init__()
@@ -55,20 +55,20 @@ class FleetsScreen(Screen[None]):
         self._top = Panel(id="top", choosing=False)
         self._list = Panel(id="fleets")
         self._offered = ""
-        """The worst fleet, which is chosen until the viewer chooses another."""
+        """Key of the worst fleet, which stays selected until the user selects another one."""
 
     def compose(self) -> ComposeResult:
-        """How many stand how; the list; the keys."""
+        """Lay out the status counts, the fleet list and the key hints."""
         yield self._top
         yield Container(self._list, id="overview")
         yield Footer(compact=True)
 
     def on_mount(self) -> None:
-        """Name the list."""
+        """Set the list's title."""
         self._list.border_title = "the worst first; enter opens one"
 
     def paint(self) -> None:
-        """Show how the fleets stand; cheap when nothing has changed."""
+        """Draw the status of all fleets. Returns early if nothing has changed."""
         rows, width = self._watch.rows(), self.size.width
         if self._painted == (rows, width):
             return
@@ -80,17 +80,17 @@ class FleetsScreen(Screen[None]):
         self._list.show(lines, head)
 
     def on_panel_opened(self, message: Panel.Opened) -> None:
-        """Open the chosen fleet."""
+        """Open the selected fleet."""
         message.stop()
         self.action_open()
 
     def action_open(self) -> None:
-        """See the chosen fleet whole."""
+        """Ask the app to open the selected fleet."""
         if self._list.chosen:
             self.post_message(self.Wanted(self._list.chosen))
 
     def action_forget(self) -> None:
-        """Take off the list what has ended."""
+        """Remove the selected fleet from the list if its instance has stopped."""
         if self._watch.forget(self._list.chosen):
             self._offered = self._list.chosen = ""
         else:
@@ -98,7 +98,7 @@ class FleetsScreen(Screen[None]):
 
 
 class FleetScreen(ClosesOnce[None], IncidentScreen):
-    """One of several fleets, as the console shows one alone, and a word about the others."""
+    """The incident screen of one fleet, with an extra line that summarizes the other fleets."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,f", "leave", "all fleets", id="fleets.back"),
@@ -111,10 +111,10 @@ class FleetScreen(ClosesOnce[None], IncidentScreen):
         self._watch = watch
 
     def banners(self, store: "Store", now_ns: int, width: int) -> "list[Line]":
-        """Which fleet this is, and whether another one needs a person, above all else."""
+        """Return the banners, headed by this fleet's name and any other fleet that needs attention."""
         others = [row for row in self._watch.rows() if row.key != self._key]
         return [elsewhere_line(self._called, others, width), *super().banners(store, now_ns, width)]
 
     def action_leave(self) -> None:
-        """Back to all of them."""
+        """Return to the fleet list."""
         self.dismiss()

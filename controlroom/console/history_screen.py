@@ -1,4 +1,4 @@
-"""The History mode: past incidents to search, the story of the chosen one, and the way into it."""
+"""The History mode: search past incidents, read their timelines and replay them."""
 
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -25,23 +25,23 @@ if TYPE_CHECKING:
     from engine.stream.state import ScreenState
 
 OpenPast = Callable[[], PastIncidents]
-"""Opens the ledger of what the console shows; raises a ``ValueError`` that says why it cannot."""
+"""Callback that opens the displayed engine's ledger. Raises ``ValueError`` if it cannot."""
 _INSET = 2
 SETTLED_NS = 200_000_000
-"""Whoever moves through the list asks for no story on the way."""
+"""How long an incident must stay selected before its timeline is loaded, to keep scrolling cheap."""
 _READING = [Line("", (Span("reading …", Role.DIM),))]
 WIDEST = 120
-"""Longer lines are hard to read."""
+"""Maximum line width in cells. Longer lines are hard to read."""
 NOISE = frozenset({"claimed", "unfounded"})
-"""What only one agent has seen is in no list."""
+"""Statuses of incidents that only one agent reported. These incidents are not listed."""
 
 
 class _Left(Exception):
-    """The viewer has gone."""
+    """Raised to abort reading the ledger after the user has left the screen."""
 
 
 class HistoryScreen(ClosesOnce[None]):
-    """Finds a past incident, tells it, and opens it."""
+    """Screen for searching past incidents, reading their timelines and replaying them."""
 
     AUTO_FOCUS = "#past"
     BINDINGS: ClassVar[list[BindingType]] = [
@@ -58,11 +58,11 @@ class HistoryScreen(ClosesOnce[None]):
         self._all: Sequence[PastIncident] = ()
         self._found: Sequence[PastIncident] = ()
         self._stories: dict[tuple[str, int], list[Line]] = {}
-        """By incident, and by the width that they were written for."""
+        """Cache of rendered timelines, keyed by incident and line width."""
         self._wanted, self._since_ns = ("", 0), 0
-        """Which belongs to what is chosen, and since when."""
+        """Cache key of the selected incident's timeline, and the time at which it was selected."""
         self._told = ("", 0)
-        """Which was asked for last."""
+        """Cache key of the timeline that was requested last."""
         self._listed: tuple[Sequence[PastIncident], int] = ((), 0)
         self._top = Panel(id="top", choosing=False)
         self._search = Input(placeholder="words, a service, a kind of fault …", id="search")
@@ -70,7 +70,7 @@ class HistoryScreen(ClosesOnce[None]):
         self._story = Panel(id="story")
 
     def compose(self) -> ComposeResult:
-        """What is looked for; the list; the story of what is chosen in it."""
+        """Lay out the search box, the incident list and the selected incident's timeline."""
         yield self._top
         with Vertical(id="history"):
             yield self._search
@@ -79,12 +79,12 @@ class HistoryScreen(ClosesOnce[None]):
         yield Footer(compact=True)
 
     def on_mount(self) -> None:
-        """Read the ledger while the screen is there already."""
+        """Set the panel titles and start reading the ledger in the background."""
         self._list.border_title, self._story.border_title = "past incidents", "story"
         self._read()
 
     def paint(self, store: "Store", now_ns: int) -> None:
-        """Show the list and the story of the chosen incident; cheap when nothing has changed."""
+        """Draw the list and the selected incident's timeline. Cheap if nothing has changed."""
         chosen, width = self.chosen, self.size.width
         self._top.show([list_top(len(self._found), len(self._all), self._said, store, width)])
         wanted = (chosen, min(WIDEST, width - _INSET))
@@ -103,17 +103,17 @@ class HistoryScreen(ClosesOnce[None]):
 
     @property
     def chosen(self) -> str:
-        """The key of the incident that is meant: the first one, until another is chosen."""
+        """Key of the selected incident. Defaults to the first one in the list."""
         keys = [row.key for row in self._found]
         if self._list.chosen in keys:
             return self._list.chosen
         return keys[0] if keys else ""
 
     def chosen_text(self, _state: "ScreenState") -> str:
-        """What the viewer would copy: the whole story."""
+        """Return the selected incident's full timeline, for the clipboard."""
         return "\n".join(line.text.rstrip() for line in self._stories.get(self._wanted, ()))
 
-    # --- reading, beside the screen -------------------------------------------------------------
+    # --- background reads -------------------------------------------------------------------------
 
     @work(thread=True, exclusive=True, group="past")
     def _read(self) -> None:
@@ -128,7 +128,7 @@ class HistoryScreen(ClosesOnce[None]):
         self.app.call_from_thread(self._list_all, rows)
 
     def _go_on(self, line: str) -> None:
-        """Say how far the reading has come; it ends when nobody waits for it any more."""
+        """Show a progress message, or raise ``_Left`` if the worker was cancelled."""
         if get_current_worker().is_cancelled:
             raise _Left
         self._said = clean(line)
@@ -168,38 +168,38 @@ class HistoryScreen(ClosesOnce[None]):
         if recording.frames and self.is_current:
             self.app.push_screen(PastScreen(recording, self._zone, key))
 
-    # --- what the viewer does -------------------------------------------------------------------
+    # --- user input -------------------------------------------------------------------------------
 
     def _find(self, words: str) -> None:
         wanted = Wanted(tuple(words.split()))
         self._found = [row for row in self._all if wanted.fits(row)]
 
     def on_input_changed(self, event: Input.Changed) -> None:
-        """Show what fits, letter by letter."""
+        """Filter the list as the user types."""
         self._find(event.value)
 
     def on_input_submitted(self, _event: Input.Submitted) -> None:
-        """Go on in the list."""
+        """Move the focus from the search box to the list."""
         self._list.focus()
 
     def on_panel_opened(self, message: Panel.Opened) -> None:
-        """Open the chosen incident; a line of its story is read where it stands."""
+        """Replay the selected incident. Opening a line of the timeline panel does nothing."""
         message.stop()
         if message.panel is self._list:
             self.action_replay()
 
     def action_search(self) -> None:
-        """Type what to look for."""
+        """Move the focus to the search box."""
         self._search.focus()
 
     def action_replay(self) -> None:
-        """See the chosen incident as it was on the screens."""
+        """Replay the selected incident as the console showed it at the time."""
         if self.chosen:
             self._said = "opening …"
             self._open(self.chosen)
 
     def action_leave(self) -> None:
-        """From the search back to the list; from there back to what happens now."""
+        """Go back from the search box to the list, or from the list to the live view."""
         if self.focused is self._search:
             self._list.focus()
         else:

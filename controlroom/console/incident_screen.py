@@ -1,4 +1,4 @@
-"""The Incident screen: paints what the store shows into panels, and only what has changed."""
+"""The Incident screen, which draws the state from the store into panels and redraws only changes."""
 
 from datetime import tzinfo
 
@@ -30,11 +30,11 @@ from engine.stream.state import ScreenState
 PANELS = ("plan", "fleet", "timeline", "council", "slo", "ledger")
 WIDE_FOOTER = 110
 _INSET = 2
-"""Cells that a panel's padding takes off its width."""
+"""Width in cells of a panel's horizontal padding."""
 
 
 class IncidentScreen(Screen[None]):
-    """What is broken, how it spreads, what the swarm does about it, and what a person may do."""
+    """The main screen: the failure, its spread, the swarm's response and the available actions."""
 
     AUTO_FOCUS = "#timeline"
 
@@ -53,20 +53,20 @@ class IncidentScreen(Screen[None]):
         self._footer = Footer(compact=True)
 
     def compose(self) -> ComposeResult:
-        """Top line, banners, panels, keys."""
+        """Lay out the top line, the banners, the panels and the key hints."""
         yield self._top
         yield self._banners
         yield Container(*self._panels.values(), self._small, id="body")
         yield self._footer
 
     def on_resize(self) -> None:
-        """Everything has to be laid out anew."""
+        """Force a new layout on the next frame."""
         self._painted = None
-        # Below this width the palette's key would lie over the others; it works all the same.
+        # In a narrow terminal the palette's key hint would cover the others. The key still works.
         self._footer.show_command_palette = self.size.width >= WIDE_FOOTER
 
     def paint(self, store: Store, now_ns: int) -> None:
-        """Show what ``store`` shows; cheap when nothing has changed."""
+        """Draw the state in ``store``. Cheap if nothing has changed."""
         width, height = self.size
         self._top.show([top_line(store, now_ns, width, self._zone)])
         banners = self.banners(store, now_ns, width)
@@ -91,7 +91,7 @@ class IncidentScreen(Screen[None]):
         self._paint_panels(state, width, height - 2 - len(banners))
 
     def banners(self, store: Store, now_ns: int, width: int) -> list[Line]:
-        """What stands above everything else."""
+        """Return the banner lines to show above the panels."""
         return banner_lines(store, now_ns, width, self._zone)
 
     def _paint_panels(self, state: ScreenState, width: int, height: int) -> None:
@@ -108,7 +108,7 @@ class IncidentScreen(Screen[None]):
             )
             self._lay_out(boxes)
             if not widths_as_before:
-                self._paint_panels(state, width, height)  # Once more, with the new widths.
+                self._paint_panels(state, width, height)  # Redraw with the new widths.
                 return
         self._fill("plan", plan)
         if "fleet" in boxes and boxes["fleet"].height < wishes.fleet + 1:
@@ -164,7 +164,7 @@ class IncidentScreen(Screen[None]):
         self._boxes = boxes
 
     def chosen_text(self, state: ScreenState) -> str:
-        """What the viewer would copy: the chosen thing of the focused panel, whole."""
+        """Return the full text of the focused panel's selected item, for the clipboard."""
         panel = self.focused
         if not isinstance(panel, Panel):
             return ""

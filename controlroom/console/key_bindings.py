@@ -1,4 +1,4 @@
-"""Which key does what in the console, unless the viewer has keys of his own (``controlroom.shared.keymap``)."""
+"""Default key bindings of the console. Users can override them (``controlroom.shared.keymap``)."""
 
 from textual.binding import Binding
 
@@ -28,6 +28,6 @@ KEYS = (
     Binding("s", "sources", "sources of telemetry", show=False, id="sources"),
     Binding("question_mark", "keys", "keys", key_display="?", id="keys"),
     Binding("q", "leave", "quit", id="quit"),
-    # Before whatever has the focus: it is what a hand does that wants out of any terminal program.
+    # Takes priority over the focused widget, because users expect Ctrl-C to quit any program.
     Binding("ctrl+c", "interrupt", "quit", show=False, system=True, priority=True),
 )

@@ -1,4 +1,4 @@
-"""Text of others for Textual's widgets, which would read a string as markup, and hand on what terminals obey."""
+"""Escaping of untrusted text, since Textual parses markup and passes on terminal escape codes."""
 
 from textual.content import Content
 
@@ -8,10 +8,10 @@ __all__ = ["literal", "plain_lines"]
 
 
 def plain_lines(text: str) -> str:
-    """``text`` line by line, without anything that a terminal could take for an order."""
+    """Replace the unprintable characters in ``text``, but keep its line breaks."""
     return "\n".join(map(clean, text.split("\n")))
 
 
 def literal(text: str) -> Content:
-    """What shows just ``text``, whatever stands in it."""
+    """Return widget content that displays ``text`` literally, without parsing markup."""
     return Content(plain_lines(text))

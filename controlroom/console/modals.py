@@ -1,4 +1,4 @@
-"""Questions, the note, the details and the keys: what lies over the screen for a moment."""
+"""Modal dialogs: confirmations, text inputs and the detail view."""
 
 from collections.abc import Callable, Sequence
 from typing import ClassVar, NamedTuple
@@ -16,11 +16,11 @@ from engine.stream.state import ScreenState
 from engine.vocabulary import MAX_TEXT
 
 Void = Callable[[ScreenState], str]
-"""Why a question no longer makes sense, given the live state; empty while it does."""
+"""Callback that returns why a dialog no longer applies to the live state, or an empty string."""
 
 
 class Choice(NamedTuple):
-    """One answer to a question."""
+    """One option of a dialog: its key, its label and its result value."""
 
     key: str
     word: str
@@ -28,10 +28,10 @@ class Choice(NamedTuple):
 
 
 class Question(ClosesOnce[str], ModalScreen[str]):
-    """Asks once. Enter and escape give the safe answer; only the named key gives another.
+    """Dialog in which each option has its own key. Enter and Escape select the safe option.
 
-    A question about something that has moved on is void: it says so, and every key is the safe
-    answer.
+    If the state that the dialog refers to changes, the dialog is marked as void and any key selects
+    the safe option.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class Question(ClosesOnce[str], ModalScreen[str]):
         void: Void | None = None,
         keys: str = "",
     ) -> None:
-        """``keys`` says in words what may be pressed, where the answers stand in ``about`` already."""
+        """Create the dialog. ``keys`` replaces the key hints if ``about`` already lists the options."""
         super().__init__()
         self._title = title
         self._keys = keys
@@ -55,7 +55,6 @@ class Question(ClosesOnce[str], ModalScreen[str]):
         self.void_reason = ""
 
     def compose(self) -> ComposeResult:
-        """A box in the middle."""
         with Vertical(classes="box"):
             yield Label(literal(self._title), classes="box-title")
             for line in self._about:
@@ -67,7 +66,7 @@ class Question(ClosesOnce[str], ModalScreen[str]):
             )
 
     def check(self, live: ScreenState) -> None:
-        """Look whether the question still makes sense."""
+        """Mark the dialog as void if it no longer applies to the live state."""
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason
@@ -75,7 +74,7 @@ class Question(ClosesOnce[str], ModalScreen[str]):
             self.add_class("void")
 
     def on_key(self, event: events.Key) -> None:
-        """Take an answer."""
+        """Close the dialog with the option that belongs to the pressed key."""
         event.stop()
         event.prevent_default()
         if self.void_reason or event.key in ("enter", "escape"):
@@ -88,28 +87,29 @@ class Question(ClosesOnce[str], ModalScreen[str]):
 
 
 class NoteInput(ClosesOnce[str], ModalScreen[str]):
-    """One line for the record; empty when the viewer thinks better of it."""
+    """Dialog with a one-line input for an incident note. Its result is empty if the user cancels."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "cancel", "Cancel")]
 
     def compose(self) -> ComposeResult:
-        """A box with an input."""
         with Vertical(classes="box"):
             yield Label("A note for the record; it decides nothing", classes="box-title")
             yield Input(max_length=MAX_TEXT, placeholder="what you know, saw or did")
             yield Label("enter sends   escape cancels", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Done."""
+        """Close the dialog and return the entered note."""
         self.dismiss(event.value.strip())
 
     def action_cancel(self) -> None:
-        """Never mind."""
         self.dismiss("")
 
 
 class NameInput(ClosesOnce[str], ModalScreen[str]):
-    """A name that has to be typed before something that cannot be taken back; empty: not done."""
+    """Dialog that confirms an irreversible action by having the user type a name.
+
+    Its result is empty if the user cancels.
+    """
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "cancel", "Cancel")]
 
@@ -119,7 +119,6 @@ class NameInput(ClosesOnce[str], ModalScreen[str]):
         self._about = about
 
     def compose(self) -> ComposeResult:
-        """A box with what it is about, and an input."""
         with Vertical(classes="box"):
             yield Label(literal(self._title), classes="box-title")
             for line in self._about:
@@ -128,16 +127,15 @@ class NameInput(ClosesOnce[str], ModalScreen[str]):
             yield Label("enter does it   escape cancels", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Done."""
+        """Close the dialog and return the entered name."""
         self.dismiss(event.value.strip())
 
     def action_cancel(self) -> None:
-        """Never mind."""
         self.dismiss("")
 
 
 class Details(ClosesOnce[None], ModalScreen[None]):
-    """A text whole, to be read and copied."""
+    """Scrollable dialog that shows a text in full and lets the user copy it."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,enter,q", "dismiss", "Close"),
@@ -150,13 +148,12 @@ class Details(ClosesOnce[None], ModalScreen[None]):
         self._text = text
 
     def compose(self) -> ComposeResult:
-        """A box that scrolls."""
         with VerticalScroll(classes="box"):
             yield Label(literal(self._title), classes="box-title")
             yield Static(literal(self._text))
             yield Label("y copies   escape closes", classes="box-keys")
 
     def action_copy(self) -> None:
-        """To the clipboard of the terminal."""
+        """Copy the text to the terminal's clipboard."""
         self.app.copy_to_clipboard(self._text)
         self.app.notify("copied", timeout=2)

@@ -1,4 +1,4 @@
-"""Whose telemetry is that? A name that no service has, and a person's answer to it by one key."""
+"""The prompt that asks the user which service an unknown name in the telemetry belongs to."""
 
 from collections import deque
 from collections.abc import Callable
@@ -14,16 +14,22 @@ from engine.stream.state import QuestionRow
 __all__ = ["NameSender", "Naming"]
 
 NameSender = Callable[[str, str], str]
-"""Has a service, or none, known by a name from the telemetry; says what came of it, or raises ValueError."""
+"""Callback that sets a telemetry name as a service's alias, or ignores it if the service is empty.
+
+It returns a result message or raises ``ValueError``.
+"""
 
 SETTLED_NS = 500_000_000
-"""So long a question has to stand before a key answers it: a hand that was on its way meant the one before."""
+"""Minimum time that a prompt must be visible before a key press answers it.
+
+An earlier key press was probably meant for the previous prompt.
+"""
 KEYS = "123456789abcdefghijklmnopqrstuvw"
-"""One for each service to choose from; of a larger fleet the others are named by the command."""
+"""Keys for selecting a service. In a larger fleet, the remaining services need the CLI command."""
 
 
 class Naming:
-    """The console's answers to questions about names."""
+    """Handler for the user's answers to prompts about unknown names in the telemetry."""
 
     def __init__(
         self,
@@ -32,23 +38,23 @@ class Naming:
         name_sender: NameSender | None,
         monotonic_ns: Callable[[], int],
     ) -> None:
-        """Without ``name_sender`` nobody can answer here."""
+        """Create the handler. If ``name_sender`` is None, prompts cannot be answered in this console."""
         self._app = app
         self._store = store
         self._name_sender = name_sender
         self._monotonic_ns = monotonic_ns
         self._came_of_it: deque[tuple[str, str, bool]] = deque()
-        """Name, words, and whether it was done."""
+        """Results not yet shown: the telemetry name, the message and whether the change succeeded."""
         self._asked: tuple[str, str] | None = None
-        """Name and service of the question that is on the screen."""
+        """Telemetry name and suggested service of the visible prompt."""
         self._since_ns: int | None = None
-        """When it was first painted; None while it is not."""
+        """Time at which the prompt was first drawn, or None if it has not been drawn yet."""
         self.pressed_ns = 0
-        """When the newest key was pressed, which on a busy machine may be long before it is heeded."""
+        """Time of the latest key press. On a busy machine it may be handled much later."""
         store.answers_names = name_sender is not None
 
     def look(self) -> None:
-        """Tell what came of answers, and note since when the question on the screen is the same."""
+        """Show the results of earlier answers, and track how long the current prompt has been visible."""
         self._tell()
         row = self._store.question
         asked = (row.name, row.service) if row is not None else None
@@ -62,11 +68,11 @@ class Naming:
 
     @property
     def is_asked(self) -> bool:
-        """Whether a question waits that can be answered here."""
+        """Whether there is a prompt that this console can answer."""
         return self._asked is not None and self._name_sender is not None
 
     def agree(self) -> None:
-        """Yes, it is that service; where none is likely, choose one."""
+        """Accept the suggested service, or open the service list if there is no suggestion."""
         row = self._settled()
         if row is not None and row.service:
             self._answer(row, row.service)
@@ -74,13 +80,13 @@ class Naming:
             self._choose(row)
 
     def disown(self) -> None:
-        """It is no service of this fleet: never ask again."""
+        """Mark the name as not belonging to this fleet, so that the prompt does not come back."""
         row = self._settled()
         if row is not None:
             self._answer(row, "")
 
     def choose(self) -> None:
-        """It is another service."""
+        """Open the service list to pick a service other than the suggested one."""
         row = self._settled()
         if row is not None:
             self._choose(row)
@@ -125,11 +131,11 @@ class Naming:
             except ValueError as error:
                 self._came_of_it.append((row.name, str(error), False))
 
-        # It waits until the order counts; whoever leaves the console does not.
+        # The call blocks until the change takes effect. A daemon thread does not delay quitting.
         Thread(target=work, name="naming", daemon=True).start()
 
     def _tell(self) -> None:
-        """Say what came of the answers; a question whose answer came to nothing is asked again."""
+        """Show the results of earlier answers. If an answer failed, its prompt is shown again."""
         while self._came_of_it:
             name, words, is_done = self._came_of_it.popleft()
             if not is_done:

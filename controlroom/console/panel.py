@@ -1,8 +1,8 @@
-"""The one widget of the console: shows lines that somebody else has drawn, and redraws what changed.
+"""The console's main widget, which displays pre-rendered lines and redraws only the changed rows.
 
-Each line becomes a strip once and is kept until the line, the width or the theme changes; only
-rows that differ are refreshed. It scrolls by an offset of its own, because a virtual size would
-lay the whole screen out again with every line added.
+Each line is converted to a Textual strip once and cached until the line, the width or the theme
+changes. The widget keeps its own scroll offset, because Textual's virtual size would trigger a
+layout of the whole screen for every added line.
 """
 
 from collections.abc import Sequence
@@ -23,7 +23,7 @@ from controlroom.console.literal import literal
 
 
 class Panel(Widget, can_focus=True):
-    """Lines under a title. Follows the end when told to, until the viewer scrolls away."""
+    """A titled, scrollable list of lines. With ``follow``, it tails the list until the user scrolls."""
 
     COMPONENT_CLASSES: ClassVar[set[str]] = {
         "panel--chosen",
@@ -52,7 +52,7 @@ class Panel(Widget, can_focus=True):
     ]
 
     class Opened(Message):
-        """The viewer wants to see the chosen thing whole."""
+        """Message posted when the user opens the selected item."""
 
         def __init__(self, panel: "Panel") -> None:
             super().__init__()
@@ -70,10 +70,10 @@ class Panel(Widget, can_focus=True):
         self._strips: dict[tuple[Line, int, bool], Strip] = {}
         self._styles: dict[str, Style] = {}
 
-    # --- what it shows ------------------------------------------------------------------------
+    # --- content ----------------------------------------------------------------------------------
 
     def show(self, lines: Sequence[Line], head: Line | None = None) -> None:
-        """Show ``lines``; rows that are as before are not drawn again."""
+        """Display ``lines``. Unchanged rows are not redrawn."""
         old_head, old, old_top = self._head, self._lines, self._top
         self._head, self._lines = head, lines
         self._scroll_into_range()
@@ -84,17 +84,17 @@ class Panel(Widget, can_focus=True):
         self._say_what_is_hidden()
 
     def render_str(self, text_content: str | Content) -> Content:
-        """A title is text, also where somebody's name has brackets in it."""
+        """Render a title as literal text, so that brackets in a name are not parsed as markup."""
         return literal(text_content) if isinstance(text_content, str) else text_content
 
     @property
     def title(self) -> str:
-        """What stands above the lines."""
+        """The panel's title as plain text."""
         return Content.from_markup(self.border_title or "").plain
 
     @property
     def chosen_text(self) -> str:
-        """The lines of the chosen thing; all lines when nothing is chosen."""
+        """The text of the selected item, or of all lines if nothing is selected."""
         lines = [line.text.rstrip() for line in self._lines if line.key == self.chosen]
         return "\n".join(lines or [line.text.rstrip() for line in self._lines])
 
@@ -125,10 +125,10 @@ class Panel(Widget, can_focus=True):
         last = max(0, len(self._lines) - self._room)
         self._top = last if self._following else min(self._top, last)
 
-    # --- drawing ------------------------------------------------------------------------------
+    # --- drawing ----------------------------------------------------------------------------------
 
     def render_line(self, y: int) -> Strip:
-        """One row."""
+        """Render the visible row ``y``."""
         width = self.size.width
         if self._head is not None:
             if y == 0:
@@ -160,37 +160,35 @@ class Panel(Widget, can_focus=True):
         return style
 
     def notify_style_update(self) -> None:
-        """Forget what was drawn in the old theme."""
+        """Clear the cached strips and styles after a theme change."""
         super().notify_style_update()
         self._strips.clear()
         self._styles.clear()
 
-    # --- moving -------------------------------------------------------------------------------
+    # --- scrolling and selection ------------------------------------------------------------------
 
     def on_resize(self, _event: events.Resize) -> None:
-        """Keep the offset sensible."""
+        """Clamp the scroll offset to the new size."""
         self._scroll_into_range()
 
     def on_focus(self) -> None:
-        """Show what is chosen."""
+        """Redraw to highlight the selection."""
         self.refresh()
 
     def on_blur(self) -> None:
-        """Hide what is chosen."""
+        """Redraw to remove the selection's highlight."""
         self.refresh()
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
-        """Scroll with the wheel."""
         event.stop()
         self._scroll(2)
 
     def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
-        """Scroll with the wheel."""
         event.stop()
         self._scroll(-2)
 
     def on_click(self, event: events.Click) -> None:
-        """Choose what was clicked; a second click opens it."""
+        """Select the clicked item. A double click opens it."""
         line = _at(self._lines, event.y - self.gutter.top - (self._head is not None) + self._top)
         if line is None or not line.key:
             return
@@ -200,7 +198,7 @@ class Panel(Widget, can_focus=True):
         self.refresh()
 
     def action_choose(self, by: int) -> None:
-        """Choose the next thing up or down."""
+        """Move the selection up or down."""
         keys = list(dict.fromkeys(line.key for line in self._lines if line.key))
         if not keys:
             return
@@ -223,7 +221,7 @@ class Panel(Widget, can_focus=True):
         self._scroll(which * len(self._lines))
 
     def action_open(self) -> None:
-        """See the chosen thing whole."""
+        """Open the selected item."""
         self.post_message(self.Opened(self))
 
     def _bring_into_view(self) -> None:

@@ -1,4 +1,4 @@
-"""One past incident on the Incident screen, with a hand on its time."""
+"""Replay of a past incident on the Incident screen, with playback controls."""
 
 from datetime import tzinfo
 from typing import TYPE_CHECKING, ClassVar
@@ -20,7 +20,7 @@ FAR = 1 << 30
 
 
 class PastScreen(ClosesOnce[None], IncidentScreen):
-    """What the screens showed at any moment of an incident."""
+    """Screen that shows the recorded state at any moment of a past incident."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("left_square_bracket", "move(-1)", "earlier", id="past.earlier"),
@@ -40,32 +40,32 @@ class PastScreen(ClosesOnce[None], IncidentScreen):
         self._now_ns = 0
 
     def paint(self, store: "Store", now_ns: int) -> None:
-        """Show the moment that is held; ``store`` is what happens now."""
+        """Draw the state at the playback position. ``store`` holds the live state."""
         self._live, self._now_ns = store, now_ns
         self.playback.tick(now_ns)
         super().paint(self.playback.store, now_ns)
 
     def banners(self, store: "Store", now_ns: int, width: int) -> "list[Line]":
-        """Where in time this is, and whether anything is wrong now."""
+        """Return the playback bar and the status of the live incident, if any."""
         assert self._live is not None, "painting tells what happens now"
         return scrub_lines(self.playback, self._live, width, self._zone)
 
     def chosen_text(self, state: "ScreenState") -> str:
-        """What the viewer would copy, of the moment that is shown."""
+        """Return the selected text at the playback position, for the clipboard."""
         return super().chosen_text(self.playback.shown)
 
     def action_move(self, by: int) -> None:
-        """Look at an earlier or later moment."""
+        """Step to an earlier or later frame."""
         self.playback.step(by)
 
     def action_event(self, by: int) -> None:
-        """Look at the next thing that happened, or at the one before."""
+        """Jump to the next or the previous event."""
         self.playback.next_thing(by)
 
     def action_play(self) -> None:
-        """Let time go on, or hold it."""
+        """Start or pause playback."""
         self.playback.toggle(self._now_ns)
 
     def action_leave(self) -> None:
-        """Back to the list."""
+        """Return to the list of past incidents."""
         self.dismiss()

@@ -1,4 +1,4 @@
-"""How several fleets stand, line by line, for a pipe: each line once, when it changes."""
+"""Plain-text status of several fleets, for pipes. Prints a line whenever a status changes."""
 
 import asyncio
 import sys
@@ -15,17 +15,17 @@ LOOK_S = 1.0
 
 
 class Told:
-    """What was said last of each fleet."""
+    """Formatter that remembers each fleet's last status line and emits only changes."""
 
     def __init__(self, zone: tzinfo | None = None) -> None:
         self._zone = zone
         self._said: dict[str, str] = {}
 
     def lines(self, rows: Iterable[FleetRow], now_ms: int) -> Iterator[str]:
-        """What is new in ``rows``, the worst first."""
+        """Yield a line for each fleet in ``rows`` whose status changed, worst first."""
         for row in rows:
             if row.standing is Standing.LOOKED_FOR:
-                continue  # It says in a moment how it is.
+                continue  # Still connecting; the status follows shortly.
             said = "  ".join(filter(None, (WORDS[row.standing], clean(row.what), clean(row.asked))))
             if self._said.get(row.key) != said:
                 self._said[row.key] = said
@@ -37,7 +37,7 @@ async def tell_all(
     unix_ms: Callable[[], int],
     write: Callable[[str], object] = sys.stdout.write,
 ) -> None:
-    """Write to ``write`` what changes, until cancelled."""
+    """Pass each status change to ``write`` until the task is cancelled."""
     told = Told()
     looking = asyncio.create_task(watch.run(), name="fleets")
     try:

@@ -1,4 +1,4 @@
-"""The same story line by line, for a pipe: one fact a line, said once."""
+"""Plain-text output of the console, for pipes. Each event is printed once, on its own line."""
 
 import asyncio
 import sys
@@ -17,14 +17,17 @@ from engine.stream.fold import growth
 from engine.stream.state import Health, IncidentRow, ScreenState, TimelineEntry
 
 _LEFT_OUT = frozenset({"certified", "probed", "elapsed", "closed"})
-"""Said by each agent or each second, or told better by a line of its own."""
+"""Timeline entry kinds that are not printed.
+
+They repeat for every agent or every second, or are reported by a more detailed line.
+"""
 WAITING_LINES = 4096
 MAX_INCIDENTS = 32
-"""So many are remembered, so that none is told twice when it is shown again."""
+"""Number of incidents remembered, so that an incident that is shown again is not printed twice."""
 
 
 def lines(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> list[str]:
-    """What happened between two states, in the order of the story."""
+    """Return one line for each change between two states, in timeline order."""
     facts = [
         *_about_fleet(old, new),
         *_about_swarm(old, new),
@@ -38,7 +41,7 @@ def lines(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> lis
         ),
     ]
     said = [_line(new.at_ms, what, text, zone) for what, text in facts]
-    # An entry whose time was corrected is not news.
+    # Do not print an entry again just because its timestamp was corrected.
     known = {replace(it, at_ms=0) for it in old.timeline} if old.timeline != new.timeline else ()
     grown = growth(old.timeline, new.timeline)[1]
     entries = [it for it in grown if replace(it, at_ms=0) not in known]
@@ -77,9 +80,9 @@ def _about_fleet(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
 
 
 def _is_green(state: ScreenState) -> bool:
-    """Nothing is broken or unknown, and no incident waits for its repair.
+    """Check whether no service is broken or unknown and no incident is waiting for a fix.
 
-    A service that warns for a moment makes no line of its own.
+    Warnings count as green, so that a brief warning does not produce a line.
     """
     incident = state.incident
     if incident is not None and not incident.closed_ms and incident.status != "acted":
@@ -154,17 +157,17 @@ def _ended(incident: IncidentRow) -> str:
 
 
 class Teller:
-    """Turns the link's events into lines; says an outage once, however often it tries."""
+    """Formatter that turns connection events into lines. Repeated connection errors are printed once."""
 
     def __init__(self, zone: tzinfo | None = None) -> None:
         self._state = ScreenState()
         self._zone = zone
         self._reason = ""
         self._shown: dict[str, ScreenState] = {}
-        """By incident, the state that showed it last."""
+        """The last state that showed each incident, by incident key."""
 
     def take(self, event: LinkEvent, now_ms: int) -> list[str]:
-        """The lines that ``event`` is worth."""
+        """Return the lines to print for ``event``."""
         match event:
             case Received(snapshot):
                 return self._tell(snapshot.state)
@@ -198,9 +201,11 @@ async def tell(
     unix_ms: Callable[[], int],
     write: Callable[[str], object] | None = None,
 ) -> None:
-    """Follow ``place`` and write the story to ``write`` (stdout).
+    """Connect to the engine or recording ``place`` and pass its events to ``write`` (default: stdout).
 
-    A recording is told to its end, an engine until cancelled. Writing blocks when the reader is slow: the engine then skips this screen like any other.
+    A recording is printed to its end, and an engine is followed until the task is cancelled.
+    Writing blocks if the reader is slow. The engine then skips updates, as it does for any slow
+    client.
     """
     teller, waiting, news = Teller(), deque[str](maxlen=WAITING_LINES), asyncio.Event()
 
@@ -211,7 +216,8 @@ async def tell(
     following = asyncio.create_task(place.link(take).run(), name="plain link")
     try:
         while True:
-            # A closed pipe must end the telling, not the link: so nothing is written in `take`.
+            # Write here and not in `take`, so that a closed pipe ends this function instead of
+            # failing the connection.
             waker = asyncio.create_task(news.wait())
             await asyncio.wait({waker, following}, return_when=asyncio.FIRST_COMPLETED)
             waker.cancel()

@@ -1,10 +1,10 @@
-"""The console's own colours; every other theme of Textual works too."""
+"""The console's default colour theme. All other Textual themes work too."""
 
 from textual.theme import Theme
 
 THEME = Theme(
     name="control-room",
-    # Okabe and Ito's colours, lightened for a dark ground: told apart by colour-blind eyes too.
+    # The Okabe-Ito colour-blind-safe palette, lightened for a dark background.
     primary="#56B4E9",
     secondary="#0072B2",
     accent="#56B4E9",

@@ -1,1 +1,1 @@
-"""What both screens share: the store, what may be ordered now, and how it is signed."""
+"""Code shared by the console and the window: the state store, command checks and signing."""

@@ -1,6 +1,6 @@
-"""An operator's hand: signs what he orders, and knows which answer belongs to which order.
+"""Signing of operator commands, and matching of the engine's replies to those commands.
 
-Both screens ask and tell in their own way; what leaves them is made here.
+The console and the window have their own dialogs, but both create their commands here.
 """
 
 from collections.abc import Callable
@@ -17,7 +17,7 @@ PlainOrder = Callable[[Operator, int], Command]
 
 
 class Told(NamedTuple):
-    """What an answer means."""
+    """The engine's reply as a message for the user, and whether the command was accepted."""
 
     words: str
     good: bool
@@ -25,28 +25,31 @@ class Told(NamedTuple):
 
 class _Unanswered(NamedTuple):
     what: str
-    """What was ordered, in words."""
+    """Description of the command, for messages."""
     logged: bool
-    """Whether it goes into the log, and not to the deployer or the drills."""
+    """True if the command goes into the consensus log, False for a deployment or a drill."""
 
 
 class Hand:
-    """Signs in the name of the operator of one place."""
+    """Signer of commands with the operator's key for one engine."""
 
     def __init__(self, place: PlaceLike, unix_ms: Callable[[], int]) -> None:
-        """Sign for ``place``, stamped by the clock that is handed in."""
+        """Create a signer for the engine ``place``. ``unix_ms`` provides the commands' timestamps."""
         self._place = place
         self._unix_ms = unix_ms
         self._operator: tuple[int, Operator] | None = None
-        """With the engine's epoch in which he was read: another engine may mean another cluster."""
+        """The cached operator and the engine epoch in which it was loaded.
+
+        It is reloaded when the epoch changes, because a new engine may belong to a different cluster.
+        """
         self._unanswered: dict[str, _Unanswered] = {}
 
     def sign(self, what: str, order: PlainOrder, epoch: int) -> Command:
-        """The signed command; ``what`` names it in words until it is answered.
+        """Return the signed command, and keep its description ``what`` until the reply arrives.
 
         Raises:
-            NotFound: nobody can sign here.
-            ValueError: the order cannot be given so.
+            NotFound: No operator key is available.
+            ValueError: The command is invalid.
         """
         if self._operator is None or self._operator[0] != epoch:
             self._operator = (epoch, self._place.operator())
@@ -57,7 +60,7 @@ class Hand:
         return command
 
     def told(self, reply: Reply) -> Told:
-        """What an answer means, in words, and whether it is good news."""
+        """Return a message that describes ``reply``, and whether the command was accepted."""
         what, logged = self._unanswered.pop(reply.id, _Unanswered("command", logged=True))
         if not reply.accepted:
             return Told(f"{what} refused: {reply.reason}", good=False)

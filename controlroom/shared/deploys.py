@@ -1,4 +1,4 @@
-"""What may be ordered of an environment now, and what has to be asked before (pure)."""
+"""Rules for which deployment commands are available and which need a confirmation. No I/O."""
 
 from controlroom.shared.meaning import health_of
 from engine.stream.deploying import DeployVerb
@@ -20,17 +20,17 @@ __all__ = [
 ]
 
 LOCAL = "local"
-"""The environment that lives in an emulator: nothing in it is anybody's."""
+"""Name of the environment that runs in an emulator and holds no real resources."""
 ORDER = ("local", "dev", "staging", "prod")
 
 
 def row_of(state: ScreenState, environment: str) -> DeployRow | None:
-    """The row of one environment; None where the engine does not know it."""
+    """Return the row of one environment, or None if the engine does not know the environment."""
     return state.deploys.get(environment)
 
 
 def rows_of(state: ScreenState) -> list[DeployRow]:
-    """Every environment, from the one nearest to hand to the one that matters most."""
+    """Return all environments, ordered from local to production."""
     return sorted(
         state.deploys.values(),
         key=lambda row: (
@@ -41,13 +41,13 @@ def rows_of(state: ScreenState) -> list[DeployRow]:
 
 
 def meant(row: DeployRow | None, verb: DeployVerb) -> DeployVerb:
-    """Applying means approving where a plan waits for exactly that."""
+    """Return ``APPROVE`` instead of ``APPLY`` if a plan awaits approval, otherwise ``verb``."""
     waits = row is not None and bool(row.plan)
     return DeployVerb.APPROVE if verb is DeployVerb.APPLY and waits else verb
 
 
 def why_not(row: DeployRow | None, verb: DeployVerb) -> str:
-    """Why ``verb`` cannot be ordered now; empty when it can."""
+    """Return why the command ``verb`` is unavailable now, or an empty string if it is available."""
     if row is None:
         return "this engine cannot deploy"
     if row.busy and verb is not DeployVerb.HEALTH:
@@ -60,14 +60,14 @@ def why_not(row: DeployRow | None, verb: DeployVerb) -> str:
 
 
 def not_asked(row: DeployRow | None) -> str:
-    """What stands where the checks will: why there is no answer yet."""
+    """Return the text that explains why there are no health check results yet."""
     if row is not None and row.busy and row.phase == "health":
         return "being asked"
     return "not asked yet: h asks" if row is not None and row.good else "nothing is deployed"
 
 
 def proven(row: DeployRow | None) -> str:
-    """How many checks proved something, for the checks' title: what proves nothing is counted too."""
+    """Return a suffix for the panel title: how many of the health checks were conclusive."""
     if row is None or not row.checks:
         return ""
     nothing = sum(health_of(check)[0] is Health.UNKNOWN for check in row.checks)
@@ -75,19 +75,19 @@ def proven(row: DeployRow | None) -> str:
 
 
 def asks_name(row: DeployRow, verb: DeployVerb) -> bool:
-    """Whether whoever orders it has to type the environment's name."""
+    """Check whether the user must type the environment's name to confirm the command."""
     if verb is DeployVerb.APPROVE:
         return row.needs_name
     return verb in (DeployVerb.DESTROY, DeployVerb.ROLLBACK) and row.environment != LOCAL
 
 
 def asks_yes(verb: DeployVerb) -> bool:
-    """Whether whoever orders it is asked once more, where no name has to be typed."""
+    """Check whether the command needs a yes/no confirmation, if no name has to be typed."""
     return verb in (DeployVerb.APPROVE, DeployVerb.ROLLBACK, DeployVerb.DESTROY)
 
 
 def described(row: DeployRow, verb: DeployVerb) -> list[str]:
-    """What an order is about, line by line."""
+    """Return the lines that describe a deployment command in its confirmation dialog."""
     lines = [f"target     {row.target}"]
     if verb is DeployVerb.APPROVE:
         lines += [f"run        {row.run}, build {row.build}", f"plan       {row.plan[:32]}"]
@@ -100,7 +100,7 @@ def described(row: DeployRow, verb: DeployVerb) -> list[str]:
 
 
 def why_void(shown: DeployRow, verb: DeployVerb, live: ScreenState) -> str:
-    """Why an order about what was ``shown`` must not leave any more; empty while it may."""
+    """Return why a command based on the row ``shown`` is outdated, or an empty string if it is not."""
     row = row_of(live, shown.environment)
     if reason := why_not(row, verb):
         return reason

@@ -1,4 +1,4 @@
-"""Which drills may be ordered now, and what has to be asked before (pure)."""
+"""Rules for which drills can be started now, and the text of their confirmation. No I/O."""
 
 from typing import NamedTuple
 
@@ -9,32 +9,32 @@ __all__ = ["QUESTION", "News", "Offer", "described", "news", "offers", "seed_of"
 
 QUESTION = "Put a real fault into this fleet?"
 MOST = 9
-"""Experiments that have a digit to choose them by."""
+"""Maximum number of drills listed, because each is selected with one digit."""
 SEEDS = 10_000
 
 
 class Offer(NamedTuple):
-    """An experiment that may be ordered."""
+    """A drill experiment that the user can start."""
 
     name: str
     summary: str
 
 
 class News(NamedTuple):
-    """What came of a drill that was ordered."""
+    """The result of a drill that an operator started."""
 
     text: str
     good: bool
 
 
 def offers(state: ScreenState) -> list[Offer]:
-    """What may be rehearsed on this fleet; empty where it may not be drilled."""
+    """Return the drills available on this fleet. Empty if the fleet does not allow drills."""
     rows = state.drill.offers if state.drill is not None else ()
     return [Offer(*row.partition(" ")[::2]) for row in rows[:MOST]]
 
 
 def why_not(state: ScreenState) -> str:
-    """Why no drill can be ordered now; empty when one can."""
+    """Return why no drill can be started now, or an empty string if one can."""
     if not offers(state):
         return "this fleet may not be drilled"
     if state.drill is not None and state.drill.running:
@@ -45,12 +45,12 @@ def why_not(state: ScreenState) -> str:
 
 
 def seed_of(now_ms: int) -> int:
-    """A seed for a drill that is ordered at ``now_ms``; it is shown, so that it can be given again."""
+    """Derive a drill's seed from ``now_ms``. The seed is displayed so that the drill can be repeated."""
     return now_ms // 1000 % SEEDS
 
 
 def described(offer: Offer, seed: int, state: ScreenState) -> list[str]:
-    """What an order is about, line by line."""
+    """Return the lines that describe a drill in its confirmation dialog."""
     policy = state.swarm.policy if state.swarm is not None else "unknown"
     return [
         f"drill      {offer.name}, seed {seed}",
@@ -61,7 +61,7 @@ def described(offer: Offer, seed: int, state: ScreenState) -> list[str]:
 
 
 def news(old: ScreenState, new: ScreenState) -> News | None:
-    """What came of the ordered drill that ended between two states; nothing where none did."""
+    """Return the result of the drill that finished between two states, or None if none did."""
     if new.drill is None or not new.drill.last:
         return None
     before = old.drill.last if old.drill is not None else ""

@@ -1,4 +1,4 @@
-"""Looks at several engines at once, each once a second, and keeps of each what it said last."""
+"""Concurrent polling of several engines, once a second each, keeping each one's latest state."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -14,49 +14,49 @@ from engine.stream.state import ScreenState
 __all__ = ["Fleet", "FleetPoller"]
 
 WISH = Wish(hz=1)
-"""The slowest rate at which an engine serves a screen."""
+"""Subscription at the lowest update rate that an engine offers."""
 FIND_EVERY_S = 2.0
 MOST = 256
-"""So many are looked at; how many are left out is shown."""
+"""Maximum number of fleets polled. The number of omitted fleets is displayed."""
 
 
 class Fleet(NamedTuple):
-    """An engine that can be looked at."""
+    """A fleet's name and the location of its engine."""
 
     key: str
-    """Of all that are known here, only this one has it."""
+    """Identifier that is unique among the fleets known on this machine."""
     name: str
     place: Place | Afar
 
 
 class _Seen:
-    """What is known of one fleet."""
+    """The latest state and the connection status of one fleet."""
 
     def __init__(self, fleet: Fleet, now_ms: int) -> None:
         self.fleet = fleet
         self.state = ScreenState()
         self.heard_ms = now_ms
-        """When it spoke last; before that, since when it is asked."""
+        """Time of the last update or, before the first update, the time at which polling began."""
         self.why = ""
-        """Why there is no connection; empty while there is one."""
+        """The reason why the engine is disconnected. Empty while it is connected."""
         self.following: asyncio.Task[None] | None = None
         self._drawn: tuple[ScreenState, Reached] | None = None
         self._row: FleetRow | None = None
 
     def take(self, event: LinkEvent, now_ms: int) -> None:
-        """Let one event of its link happen."""
+        """Apply one event from the fleet's connection."""
         match event:
             case Received(snapshot):
                 self.state, self.heard_ms, self.why = snapshot.state, now_ms, ""
             case Waiting(reason):
                 self.why = reason
             case Connected():
-                pass  # It has said nothing yet.
+                pass  # No state has arrived yet.
             case _:
-                pass  # No lane was asked for, and nothing is ordered from here.
+                pass  # The poller subscribes to no event lanes and sends no commands.
 
     def row(self) -> FleetRow:
-        """Its line: the same one for as long as nothing has changed."""
+        """Return the fleet's overview row. The same object is returned until something changes."""
         told = self.state, Reached(self.heard_ms, self.why) if self.why else Reached()
         if self._row is None or self._drawn is None or not _same(told, self._drawn):
             self._drawn = told
@@ -69,11 +69,11 @@ def _same(one: tuple[ScreenState, Reached], other: tuple[ScreenState, Reached]) 
 
 
 class FleetPoller:
-    """All fleets that can be found, from ``run`` on.
+    """Poller that tracks all discoverable fleets while ``run`` is running.
 
     Args:
-        find: which there are now; asked again and again, since runs come and go.
-        unix_ms: the clock that is shown.
+        find: Returns the current fleets. Called repeatedly, because instances start and stop.
+        unix_ms: Clock for the displayed times.
     """
 
     def __init__(self, find: Callable[[], Sequence[Fleet]], unix_ms: Callable[[], int]) -> None:
@@ -81,21 +81,21 @@ class FleetPoller:
         self._unix_ms = unix_ms
         self._seen: dict[str, _Seen] = {}
         self._found: frozenset[str] = frozenset()
-        """What there is now; others have ended."""
+        """Keys of the fleets found by the latest discovery. All other fleets have stopped."""
         self.left_out = 0
-        """Fleets beyond ``MOST``."""
+        """Number of fleets that are not polled because of the limit ``MOST``."""
 
     def rows(self) -> list[FleetRow]:
-        """All of them, the worst first."""
+        """Return the overview rows of all fleets, worst first."""
         return worst_first(seen.row() for seen in self._seen.values())
 
     def fleet(self, key: str) -> Fleet | None:
-        """The one called ``key``."""
+        """Return the fleet with this ``key``, or None if it is unknown."""
         seen = self._seen.get(key)
         return seen.fleet if seen is not None else None
 
     def forget(self, key: str) -> bool:
-        """Look no more at an engine that has ended; False for one that can be found."""
+        """Stop tracking a fleet that has stopped. Returns False if it still exists or is unknown."""
         if key in self._found or key not in self._seen:
             return False
         if (following := self._seen.pop(key).following) is not None:
@@ -103,7 +103,7 @@ class FleetPoller:
         return True
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Discover and poll fleets until the task is cancelled."""
         try:
             while True:
                 self.look()
@@ -115,7 +115,11 @@ class FleetPoller:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     def look(self) -> None:
-        """Follow whatever is new. Who has gone stays: that nobody watches a fleet any more is news."""
+        """Connect to newly discovered fleets.
+
+        A fleet that disappears stays in the list, because the user needs to see that it is no
+        longer monitored.
+        """
         found = self._find()
         self._found = frozenset(fleet.key for fleet in found)
         for fleet in found:
@@ -132,7 +136,7 @@ class FleetPoller:
 
         try:
             await seen.fleet.place.link(take, WISH).run()
-        except Exception as error:  # A bug of ours about one engine must not hide the others.
+        except Exception as error:  # A bug that affects one engine must not hide the others.
             seen.why = f"the link failed: {error!r}"
 
 

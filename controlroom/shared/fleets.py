@@ -1,4 +1,4 @@
-"""How several fleets stand, the worst first: one row for each, out of what its engine said last (pure)."""
+"""The multi-fleet overview: one row per fleet from its latest state, worst first. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
@@ -12,24 +12,24 @@ from engine.stream.state import Health, IncidentRow, ScreenState
 __all__ = ["WORDS", "FleetRow", "Reached", "Standing", "row_of", "worst_first"]
 
 FOR_PEOPLE = frozenset({"handed over", "only observed"})
-"""Statuses in which the swarm does no more, and somebody has to."""
+"""Incident statuses in which the swarm has stopped acting and a person must take over."""
 
 
 class Standing(IntEnum):
-    """What a fleet wants of whoever looks after several: the least is looked at first."""
+    """How urgently a fleet needs attention. Lower values are more urgent."""
 
     HURTS = 0
-    """Users fail now."""
+    """User requests are failing now."""
     ASKS = 1
-    """An incident waits for a person's word."""
+    """An incident is waiting for a person's approval or action."""
     UNREACHED = 2
-    """Nobody knows how it is."""
+    """The engine is unreachable, so the fleet's status is unknown."""
     OPEN = 3
-    """The swarm works on an incident, or somebody does."""
+    """An incident is open, and the swarm or an operator is working on it."""
     WARNED = 4
-    """No incident; yet one would not be noticed, or not mended."""
+    """No incident is open, but a new one would not be detected or not be fixed."""
     LOOKED_FOR = 5
-    """It is asked for the first time."""
+    """The first connection to the engine is still being made."""
     CALM = 6
 
 
@@ -45,27 +45,27 @@ WORDS = {
 
 
 class Reached(msgspec.Struct, frozen=True):
-    """How the screen stands with an engine."""
+    """The status of the client's connection to an engine."""
 
     since_ms: int = 0
-    """Unix milliseconds since when it says nothing; 0 while it speaks."""
+    """Unix time in milliseconds since which the engine has been unreachable, or 0 if it is reachable."""
     why: str = ""
 
 
 class FleetRow(msgspec.Struct, frozen=True):
-    """One fleet as a line of the overview."""
+    """One fleet's row in the overview."""
 
     key: str
     name: str
     standing: Standing
     what: str = ""
-    """Its worst incident, or what else is to be known."""
+    """Title of the fleet's worst incident, or another status message."""
     asked: str = ""
-    """What waits for a person: ``approve`` a plan, or a status like ``handed over``; empty for nothing."""
+    """What a person must do: ``approve`` a plan, or a status such as ``handed over``. May be empty."""
     since_ms: int = 0
-    """Of what ``standing`` says; 0 where nobody knows."""
+    """Time at which the condition in ``standing`` began, or 0 if unknown."""
     more: int = 0
-    """Incidents that are open beside that one."""
+    """Number of other open incidents."""
     services: int = 0
     ailing: int = 0
     ready: int = 0
@@ -73,11 +73,11 @@ class FleetRow(msgspec.Struct, frozen=True):
 
 
 def row_of(key: str, name: str, state: ScreenState, reached: Reached) -> FleetRow:
-    """The fleet called ``name``, whose engine said ``state`` last."""
+    """Build the overview row of the fleet ``name`` from the last ``state`` that its engine sent."""
     row = _told(FleetRow(key, name, Standing.CALM), state)
     if not reached.since_ms:
         return row
-    # What hurt users when it was last heard comes first still: it may hurt them all the more.
+    # Keep showing the last known problem, because its impact on users may have grown since.
     known = row.what if row.standing < Standing.WARNED else ""
     return msgspec.structs.replace(
         row,
@@ -91,7 +91,7 @@ def row_of(key: str, name: str, state: ScreenState, reached: Reached) -> FleetRo
 
 
 def worst_first(rows: Iterable[FleetRow]) -> list[FleetRow]:
-    """``rows`` in the order in which a person should look; of two alike, what began first."""
+    """Sort ``rows`` by urgency. Among equally urgent rows, the oldest problem comes first."""
     return sorted(rows, key=lambda it: (it.standing, not it.asked, it.since_ms, it.name, it.key))
 
 
@@ -140,7 +140,7 @@ def _asked(incident: IncidentRow) -> str:
 
 
 def _users_suffer(state: ScreenState) -> tuple[bool, int]:
-    """Whether a probe or the promise says so, and since when."""
+    """Return whether the SLO probe or the synthetic probe reports user impact, and since when."""
     if state.slo is not None:
         return not state.slo.green, 0 if state.slo.green else state.at_ms - state.slo.held_ms
     users = served(state)
@@ -148,7 +148,7 @@ def _users_suffer(state: ScreenState) -> tuple[bool, int]:
 
 
 def _trouble(state: ScreenState, health: Sequence[Health]) -> str:
-    """Why nothing would be noticed or mended now; a lesser notice leaves a fleet calm."""
+    """Return why an incident would not be detected or fixed now. Minor notices do not count."""
     swarm = state.swarm
     if swarm is not None and swarm.frozen:
         return "frozen: all automation is stopped"

@@ -1,6 +1,6 @@
-"""The viewer's own keys, from a TOML file: ``[keys]`` and then ``approve = "A"`` and the like.
+"""Custom key bindings from a TOML file, with lines such as ``approve = "A"``.
 
-The window's keys stand in the same file, in a table of their own: ``[window]``.
+The table ``[keys]`` configures the console, and the table ``[window]`` configures the 3D window.
 """
 
 import tomllib
@@ -11,29 +11,32 @@ import platformdirs
 
 
 class BadKeymap(ValueError):
-    """A keymap file that cannot be used; the message names file, place and remedy."""
+    """The keymap file is invalid. The message names the file, the location and the fix."""
 
 
 def default_keymap_path() -> Path:
-    """Where the file is looked for when none is named."""
+    """Return the default path of the keymap file, in the user's configuration directory."""
     return Path(platformdirs.user_config_dir("incident-commander")) / "keys.toml"
 
 
 TABLES = ("keys", "window")
-"""The console's keys and the window's."""
+"""Names of the TOML tables for the console and for the window."""
 MAX_BYTES = 16 << 10
-"""A line for each key of both, four times over."""
+"""Maximum file size: four times what one line for every key in both tables needs."""
 MAX_DOTS = 256
-"""Few keys are dots, and the time to read a name grows with the square of those in it."""
+"""Maximum number of dots in the file.
+
+Valid files have few dots, and the time to parse a dotted TOML key is quadratic in their number.
+"""
 UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
-"""Windows PowerShell starts the files that it writes with one of these."""
+"""UTF-16 byte order marks. Windows PowerShell writes one at the start of its files."""
 
 
 def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict[str, str]:
-    """Keys by what they do, from one table of the file; several keys are separated by commas.
+    """Read one table of a keymap file and return the keys by action. Commas separate several keys.
 
     Raises:
-        BadKeymap: the file cannot be read, is no TOML, or names something that no key does.
+        BadKeymap: The file is unreadable, is not valid TOML or names an unknown action.
     """
     try:
         with path.open("rb") as file:
@@ -45,7 +48,7 @@ def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict
         raise BadKeymap(f"{path}: cannot read the keys: {error.strerror}") from None
     except BadKeymap:
         raise
-    except (ValueError, RecursionError) as error:  # No TOML, no UTF-8, or a number without end.
+    except (ValueError, RecursionError) as error:  # Invalid TOML or UTF-8, or a huge number.
         raise BadKeymap(f"{path}: {error}") from None
     keys = content.get(table, {})
     if not isinstance(keys, dict) or set(content) - set(TABLES):

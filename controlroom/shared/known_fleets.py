@@ -1,4 +1,4 @@
-"""Which engines a screen can show from here: the runs of this machine, and those that accepted the user's key."""
+"""Discovery of engines to display: local instances, and remote engines that accepted the user's key."""
 
 from pathlib import Path
 
@@ -13,18 +13,18 @@ __all__ = ["KnownFleets"]
 
 
 class KnownFleets:
-    """Finds them; asked again, it reads no more than what is new."""
+    """Callable that lists the known fleets. Repeated calls read only what is new."""
 
     def __init__(self, registry: Path | None = None, engines: Engines | None = None) -> None:
-        """Runs register in ``registry``, and ``engines`` are remembered: the user's own without them."""
+        """Set the ``registry`` of local instances and the saved remote ``engines`` (default: the user's)."""
         self._registry = registry
         self._engines = engines or Engines()
         self._afar: dict[str, tuple[Fleet, Digest]] = {}
         self._clusters: dict[str, Digest | None] = {}
-        """By run of this machine; none where its key cannot be read."""
+        """Cluster ID of each local instance, or None if its operator key is unreadable."""
 
     def __call__(self) -> list[Fleet]:
-        """All of them, the newest first; an engine that is both is there once, as the run of this machine."""
+        """Return all fleets, newest first. An engine that is both local and remote is listed as local."""
         here = [
             Fleet(run.root, Path(run.root).name, Place(Path(run.root), apart=run.paths.apart))
             for run in live_runs(self._registry)
@@ -44,9 +44,10 @@ class KnownFleets:
         try:
             place = afar_named(name, engines=self._engines)
         except NotFound:
-            return  # Its file is damaged, which is told to whoever names it.
+            return  # Its file is corrupt. The error is reported when the user selects it by name.
         if place is not None:
-            # No folder ends so.
+            # The suffix "@" keeps the key distinct from the data directory paths of local
+            # instances.
             self._afar[name] = Fleet(f"{name}@", name, place), place.known.cluster
 
     def _cluster_of(self, fleet: Fleet) -> Digest | None:

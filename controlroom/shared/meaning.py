@@ -1,8 +1,8 @@
-"""What rows mean, for everything that is drawn or counted by it (pure).
+"""Accessors that read machine-readable facts from stream rows. No I/O.
 
-Texts are for people and may be worded anew; a meaning has a column of its own. Engines from before
-those columns, and the sightings that they left, have the words alone: only here is anything read out of
-them, and only where the column is missing.
+Display texts may be reworded, so each fact has its own column. Older engines and their state
+histories lack those columns. Only this module parses display text, and only as a fallback when the
+column is missing.
 """
 
 from typing import NamedTuple
@@ -34,37 +34,37 @@ __all__ = [
 ]
 
 _GOOD_ENDS = frozenset({"recovered", "subsided", "ended by itself or by people"})
-"""Statuses of incidents that are over because all is well again."""
+"""Statuses of incidents that were closed because the services are healthy again."""
 _BAD_ENDS = frozenset({"failed", "refused", "rolled back"})
-"""Phases in which a deployment ended otherwise than it was meant to."""
+"""Final phases of a deployment that did not succeed."""
 
 
 # --- agents and incidents -------------------------------------------------------------------------
 
 
 def convicted(state: ScreenState) -> tuple[str, ...]:
-    """The agents of whom the log proves that they lied."""
+    """Return the agents that are quarantined because the log proves their Byzantine behaviour."""
     agents = state.agents.values()
     if any(agent.convicted is not None for agent in agents):
         return tuple(agent.id for agent in agents if agent.convicted)
-    # An engine from before the column says it in a notice.
+    # Older engines lack the column and report this in a notice.
     said = " is convicted"
     return tuple(it.removesuffix(said) for it in state.notices if it.endswith(said))
 
 
 def suspect_of(row: IncidentRow) -> str:
-    """The service that most probably is the cause; empty where none is named."""
+    """Return the most likely root-cause service, or an empty string if there is none."""
     if row.suspect is not None:
         return row.suspect
-    # An engine from before the column: its hypotheses begin with the service.
+    # Older engines lack the column, but each hypothesis starts with the service name.
     return row.hypotheses[0].partition(" ")[0] if row.hypotheses else ""
 
 
 def target_of(row: IncidentRow, state: ScreenState) -> str:
-    """The service that the plan changes first; empty where none is known."""
+    """Return the first service that the plan changes, or an empty string if it is unknown."""
     if row.target is not None:
         return row.target
-    # An engine from before the column: the first service that the plan's words name.
+    # Older engines lack the column, so take the first service named in the plan's text.
     return next((it for it in row.plan.replace(",", " ").split() if it in state.services), "")
 
 
@@ -72,45 +72,45 @@ def target_of(row: IncidentRow, state: ScreenState) -> str:
 
 
 def verdict_of(entry: TimelineEntry) -> str:
-    """What an agent says of a plan: accept, reject or abstain; empty where it says nothing of one."""
+    """Return an agent's vote on a plan (accept, reject or abstain), or "" if ``entry`` is no vote."""
     if entry.kind != "assessed":
         return ""
-    # An engine from before the column: the verdict is the first word.
+    # Older engines lack the column, but the text starts with the verdict.
     return entry.outcome or entry.text.partition(":")[0].partition(" ")[0]
 
 
 def accepts(entry: TimelineEntry) -> bool:
-    """Whether an agent agrees to a plan in it."""
+    """Check whether ``entry`` is an agent's vote in favour of a plan."""
     return verdict_of(entry) == Verdict.ACCEPT
 
 
 def ended_well(entry: TimelineEntry) -> bool:
-    """Whether an incident is closed in it because all is well again."""
-    # An engine from before the column: the words are the status.
+    """Check whether ``entry`` closes an incident because the services are healthy again."""
+    # Older engines lack the column, but the text is the status.
     return entry.kind == "closed" and (entry.outcome or entry.text) in _GOOD_ENDS
 
 
 def culprit_of(entry: TimelineEntry) -> str:
-    """Who is convicted in it."""
-    # An engine from before the column: the words begin with the name and a colon.
+    """Return the name of the agent that ``entry`` reports as quarantined."""
+    # Older engines lack the column, but the text starts with the name and a colon.
     return ", ".join(entry.about) or entry.text.partition(":")[0]
 
 
 def concerns(entry: TimelineEntry, name: str) -> bool:
-    """Whether it is about the service or agent ``name``, or a person's words name it."""
-    # Where a row names nobody it is a person's note, or of an engine from before the column.
+    """Check whether ``entry`` is about the service or agent ``name``, or is a note that mentions it."""
+    # An entry without subjects is an operator's note or comes from an older engine.
     return name in entry.about if entry.about else name in entry.text
 
 
 class Ordered(NamedTuple):
-    """One operation of a batch."""
+    """The author and the type tag of one operation in a ledger batch."""
 
     author: str
     tag: str
 
 
 def ordered_in(operation: str) -> Ordered:
-    """The author and the tag in an operation of ``LedgerRow.operations``, which is ``author: tag``."""
+    """Split an item of ``LedgerRow.operations``, which has the form ``author: tag``."""
     author, _, tag = operation.partition(": ")
     return Ordered(author, tag)
 
@@ -119,25 +119,25 @@ def ordered_in(operation: str) -> Ordered:
 
 
 def passed(row: DrillRow) -> bool:
-    """Whether the drill that was ordered last ended as it should."""
-    # An engine from before the column marks a line about a failure.
+    """Check whether the most recent drill passed."""
+    # Older engines lack the column, but mark a failure with a symbol in the text.
     return row.passed if row.passed is not None else "✖" not in row.last
 
 
 def ended_badly(row: DeployRow) -> bool:
-    """Whether the newest run ended otherwise than it was meant to."""
+    """Check whether the latest deployment run failed, was refused or was rolled back."""
     return row.phase in _BAD_ENDS
 
 
 def has_drifted(row: DeployRow) -> bool:
-    """Whether anything in an environment is not as it was deployed."""
+    """Check whether an environment has drifted from what was deployed."""
     if row.drifted is not None:
         return row.drifted
-    # An engine from before the column, or nobody has looked.
+    # Either the engine is older and lacks the column, or drift has not been checked.
     return row.drift not in ("", "none", "not looked at")
 
 
 def health_of(entry: str) -> tuple[Health, str]:
-    """The health and the words of an entry of a ``DeployRow``'s lists, which is ``health words``."""
+    """Split an item of a ``DeployRow`` list into its leading health status and the remaining text."""
     word, _, words = entry.partition(" ")
     return (Health(word), words) if word in set(Health) else (Health.UNKNOWN, entry)

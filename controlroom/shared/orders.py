@@ -1,24 +1,24 @@
-"""What an operator may order now, and whether what he saw still stands (pure)."""
+"""Rules for which operator commands are available and when a command is outdated. No I/O."""
 
 from engine.stream.commands import Shown
 from engine.stream.state import IncidentRow, ScreenState
 
 VOTED_ON = ("proposed", "awaiting approval")
-"""While a plan is before the council, each step is a version: what is asked about it stays the same."""
+"""Statuses in which each vote increments the incident's version although the plan is unchanged."""
 
 
 def can_answer(state: ScreenState) -> bool:
-    """Whether a plan waits for an operator's yes."""
+    """Check whether the displayed incident's plan is awaiting an operator's approval."""
     return state.incident is not None and waits_for_yes(state.incident)
 
 
 def asks_beside(state: ScreenState) -> str:
-    """Another incident than the shown one whose plan waits for a yes; empty for none."""
+    """Return the key of another open incident that awaits approval, or an empty string."""
     return next((key for key, row in sorted(state.beside.items()) if waits_for_yes(row)), "")
 
 
 def waits_for_yes(incident: IncidentRow) -> bool:
-    """Whether it has a plan that an operator may approve."""
+    """Check whether ``incident`` has a plan that an operator can approve."""
     return (
         incident.needs_approval
         and bool(incident.plan_digest)
@@ -28,7 +28,7 @@ def waits_for_yes(incident: IncidentRow) -> bool:
 
 
 def can_refuse(state: ScreenState) -> bool:
-    """Whether there is a plan that has not been certified yet."""
+    """Check whether the displayed incident has a plan that is not certified yet."""
     incident = state.incident
     return (
         incident is not None
@@ -39,28 +39,28 @@ def can_refuse(state: ScreenState) -> bool:
 
 
 def can_undo(state: ScreenState) -> bool:
-    """Whether a certified plan may have been carried out."""
+    """Check whether the displayed incident has a certified plan, which may have been executed."""
     incident = state.incident
     return incident is not None and bool(incident.certificate) and bool(incident.plan_digest)
 
 
 def can_take_over(state: ScreenState) -> bool:
-    """Whether the swarm still works on an incident."""
+    """Check whether the swarm is still working on the displayed incident."""
     incident = state.incident
     return incident is not None and not incident.closed_ms and incident.status != "taken over"
 
 
 def is_frozen(state: ScreenState) -> bool:
-    """Whether all automation is stopped."""
+    """Check whether all automation is frozen."""
     return state.swarm is not None and state.swarm.frozen
 
 
 def why_void(shown: Shown, live: ScreenState) -> str:
-    """Why an order about what was ``shown`` must not leave any more; empty while it may.
+    """Return why a command based on ``shown`` is outdated, or an empty string if it is not.
 
-    An order names the incident, its version and the plan as they stood on the screen. When the
-    live state has moved on, whoever gave the order has not seen what he would be ordering. Votes
-    on the same plan change nothing of that.
+    A command names the incident, the version and the plan that were displayed. If the live state
+    has changed since, the operator would be acting on something they have not seen. Further votes
+    on the same plan do not count as a change.
     """
     incident = live.incident
     if incident is None or incident.key != shown.incident:
@@ -73,13 +73,16 @@ def why_void(shown: Shown, live: ScreenState) -> str:
 
 
 def as_it_stands(shown: Shown, live: ScreenState) -> Shown:
-    """``shown``, at the version where it still holds: until a plan is decided, agents' votes move its incident on."""
+    """Return ``shown`` updated to the live version, unless it is outdated.
+
+    Until a plan is decided, each agent's vote increments the incident's version.
+    """
     incident = live.incident
     return Shown.of(incident) if incident is not None and not why_void(shown, live) else shown
 
 
 def described(shown: IncidentRow) -> list[str]:
-    """What an order is about, line by line."""
+    """Return the lines that describe an incident's plan in a confirmation dialog."""
     return [
         f"incident   {shown.key}, version {shown.version}",
         f"plan       {shown.plan or 'none'}",

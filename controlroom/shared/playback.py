@@ -1,4 +1,4 @@
-"""A recording under the viewer's hand: held at one moment, stepped through, or played (pure)."""
+"""User-controlled playback of a recording: pause, step and play. No I/O."""
 
 from bisect import bisect_left, bisect_right
 
@@ -11,17 +11,17 @@ from engine.stream.wire import Snapshot
 
 
 class Playback:
-    """The moments of one past incident, and which of them is shown."""
+    """The recorded frames of one past incident, and the current playback position."""
 
     def __init__(self, recording: Recording, incident: str = "") -> None:
-        """Hold the first moment at which the ``incident`` was known, or the first at which something happened."""
+        """Start paused at the first frame that shows ``incident``, or else at the first event."""
         frames = recording.frames
         assert frames, "a recording has at least one moment"
         self.store = Store(replayed=True, history=len(frames))
-        """What is shown, for whoever draws it."""
+        """The store from which the UI draws the current frame."""
         self._times_ns = [frame.at_ns for frame in frames]
         self._things = [0]
-        """Where something happened, beside the beginning."""
+        """Indexes of the first frame and of the frames in which the timeline changed."""
         known, began = 0, 0
         for place, frame in enumerate(frames):
             self.store.take(Received(Snapshot(REPLAYED, place + 1, frame.state), frame.at_ns))
@@ -32,41 +32,41 @@ class Playback:
             if not began and shown is not None and shown.key == incident:
                 began = place
         self._due_ns: int | None = None
-        """When the next moment is shown, while it plays."""
+        """Time at which the next frame is due, or None while paused."""
         self.store.pause()
         self.go(began or (self._things[1] if len(self._things) > 1 else 0))
 
     @property
     def shown(self) -> ScreenState:
-        """The state that is held."""
+        """The state at the playback position."""
         return self.store.shown
 
     @property
     def place(self) -> int:
-        """Which moment it is of, counted from 0."""
+        """Zero-based index of the current frame."""
         return self.last - self.store.behind
 
     @property
     def last(self) -> int:
-        """The place of the last moment."""
+        """Index of the last frame."""
         return len(self._times_ns) - 1
 
     @property
     def playing(self) -> bool:
-        """Whether time goes on by itself."""
+        """Whether playback is running."""
         return self._due_ns is not None
 
     def go(self, place: int) -> None:
-        """Show the moment at ``place``, or the nearest that there is."""
+        """Seek to the frame with index ``place``, clamped to the valid range."""
         self.store.step(min(max(0, place), self.last) - self.place)
 
     def step(self, by: int) -> None:
-        """Stop, and show the moment ``by`` further on (negative: back)."""
+        """Pause and move ``by`` frames forward, or backward if negative."""
         self._due_ns = None
         self.go(self.place + by)
 
     def next_thing(self, by: int) -> None:
-        """Stop, and go to the next thing that happened, or to the one before (negative)."""
+        """Pause and jump to the next event, or to the previous one if ``by`` is negative."""
         self._due_ns = None
         if by > 0:
             found = bisect_right(self._things, self.place)
@@ -75,7 +75,7 @@ class Playback:
             self.go(self._things[max(0, bisect_left(self._things, self.place) - 1)])
 
     def toggle(self, now_ns: int) -> None:
-        """Play from here, from the beginning where it has ended; or hold what is shown."""
+        """Start or pause playback. If playback is at the end, it restarts from the beginning."""
         if self._due_ns is not None:
             self._due_ns = None
             return
@@ -84,7 +84,7 @@ class Playback:
         self._due_ns = now_ns + self._until_next_ns()
 
     def tick(self, now_ns: int) -> None:
-        """Show what is due by now."""
+        """Advance playback to the frame that is due at ``now_ns``."""
         while self._due_ns is not None and now_ns >= self._due_ns:
             self.go(self.place + 1)
             self._due_ns = None if self.place == self.last else self._due_ns + self._until_next_ns()

@@ -1,4 +1,4 @@
-"""A recording in the place of an engine: the same events, at the pace at which they happened."""
+"""Playback of a recording as if it were a live engine, with the same events and timing."""
 
 import asyncio
 from collections.abc import Callable
@@ -11,70 +11,70 @@ from engine.stream.recording import Recording
 from engine.stream.wire import Command, Snapshot
 
 SKIPPED_S = 3.0
-"""So long a stretch without a change is played; of a longer one, no more than this."""
+"""Longest pause between two frames during playback. Longer gaps are shortened to this."""
 REPLAYED = 0
-"""The epoch of a recording: no engine has it."""
+"""The epoch number used for recordings. No live engine has this epoch."""
 
 
 class LinkLike(Protocol):
-    """What a screen asks of its connection."""
+    """The interface of a UI client's connection to an engine or a recording."""
 
     async def run(self) -> None:
-        """Tell what happens until cancelled."""
+        """Deliver events until the task is cancelled."""
 
     def hurry(self) -> None:
-        """Try again now instead of waiting."""
+        """Retry the connection now instead of waiting for the backoff."""
 
     async def send(self, command: Command) -> None:
         """Send a command.
 
         Raises:
-            NotConnected: it did not leave.
+            NotConnected: The command was not sent.
         """
 
 
 class PlaceLike(Protocol):
-    """Where a screen looks: ``engine.stream.runs.Place``, or a recording."""
+    """The data source of a UI client: an engine (``engine.stream.runs.Place``) or a recording."""
 
     def operator(self) -> Operator:
-        """Who gives commands here.
+        """Return the operator identity that signs commands for this source.
 
         Raises:
-            NotFound: nobody does.
+            NotFound: No operator key is available.
         """
         ...
 
     def link(self, on_event: Callable[[LinkEvent], None]) -> LinkLike:
-        """What tells ``on_event`` everything that happens."""
+        """Create a connection that passes every event to ``on_event``."""
         ...
 
 
 class Replayed:
-    """A recording as a place to look at."""
+    """A data source that plays a recording instead of connecting to an engine."""
 
     def __init__(
         self, recording: Recording, monotonic_ns: Callable[[], int], *, at_once: bool = False
     ) -> None:
-        """Play ``recording`` by the clock that is handed in, or tell all of it at once."""
+        """Play ``recording`` in real time by ``monotonic_ns``, or without pauses if ``at_once``."""
         self._recording = recording
         self._monotonic_ns = monotonic_ns
         self._longest_s = 0.0 if at_once else SKIPPED_S
 
     def operator(self) -> Operator:
-        """Nobody gives commands to the past.
+        """Fail, because a replay accepts no commands.
 
         Raises:
-            NotFound: always.
+            NotFound: Always.
         """
         raise NotFound("this is a replay: nothing can be ordered here")
 
     def link(self, on_event: Callable[[LinkEvent], None]) -> "ReplayLink":
-        """Plays the recording to ``on_event``."""
+        """Create a connection that plays the recording to ``on_event``."""
         return ReplayLink(self._recording, on_event, self._monotonic_ns, self._longest_s)
 
 
 class ReplayLink:
-    """Tells a recording from its beginning to its end."""
+    """A stand-in for an engine connection that plays a recording from start to end."""
 
     def __init__(
         self,
@@ -83,14 +83,14 @@ class ReplayLink:
         monotonic_ns: Callable[[], int],
         longest_s: float,
     ) -> None:
-        """Nothing is told before ``run``; it pauses no longer than ``longest_s`` anywhere."""
+        """Prepare the playback, which ``run`` starts. No pause is longer than ``longest_s``."""
         self._longest_s = longest_s
         self._recording = recording
         self._on_event = on_event
         self._monotonic_ns = monotonic_ns
 
     async def run(self) -> None:
-        """Play; returns at the end."""
+        """Play the recording and return at its end."""
         self._on_event(Connected(self._recording.source))
         due_s = self._monotonic_ns() / 1e9
         before_ns = self._recording.frames[0].at_ns
@@ -102,12 +102,12 @@ class ReplayLink:
             self._on_event(Received(snapshot, self._monotonic_ns()))
 
     def hurry(self) -> None:
-        """There is nothing to wait for."""
+        """Do nothing, because a replay never reconnects."""
 
     async def send(self, command: Command) -> None:
-        """Refuse.
+        """Reject the command, because a replay accepts no commands.
 
         Raises:
-            NotConnected: always.
+            NotConnected: Always.
         """
         raise NotConnected(f"{command.id}: this is a replay, nothing was sent")

@@ -1,4 +1,4 @@
-"""Whether users are served, on a fleet of one's own: what its promise says, for every screen (pure)."""
+"""User-facing health of your own fleet, as reported by the synthetic probe. No I/O."""
 
 from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
@@ -9,25 +9,25 @@ __all__ = ["Served", "served"]
 
 
 class Served(NamedTuple):
-    """What is known of users."""
+    """The health of the fleet as users experience it."""
 
     health: Health
     word: str
-    """``well``, ``slow``, ``failing``, ``hanging``; or why nobody knows."""
+    """``well``, ``slow``, ``failing`` or ``hanging``, or the reason why the status is unknown."""
     since_ms: int = 0
-    """0 where nobody knows."""
+    """Unix time in milliseconds at which this status began, or 0 if unknown."""
     asked: str = ""
-    """The service that answers them."""
+    """The user-facing service that is probed."""
     remedy: str = ""
-    """What a person can write into the settings so that it is known."""
+    """The setting that the user should add so that the status can be measured."""
 
     @property
     def is_bad(self) -> bool:
-        """Whether users suffer."""
+        """Whether users are affected."""
         return self.health in (Health.WARN, Health.BROKEN)
 
     def in_words(self, zone: tzinfo | None = None) -> str:
-        """``failing since 14:13:22``."""
+        """Format the status with its start time, for example ``failing since 14:13:22``."""
         if not self.since_ms:
             return self.word
         since = datetime.fromtimestamp(self.since_ms / 1_000, UTC).astimezone(zone)
@@ -35,13 +35,17 @@ class Served(NamedTuple):
 
 
 def served(state: ScreenState) -> Served | None:
-    """What the promise says; None where a probe or counted calls tell of users, or no engine does."""
+    """Return the user-facing health according to the synthetic probe.
+
+    Returns None if an SLO probe or request counts already measure it, or if the engine reports no
+    telemetry sources.
+    """
     told = [it for it in state.links.values() if it.health is not None]
     if told:
         row = max(told, key=lambda it: (it.health is Health.BROKEN, it.health is Health.WARN))
         probe = state.sources.get(PROMISE_SOURCE)
         if row.health is Health.OK and probe is not None and probe.health is Health.BROKEN:
-            return Served(Health.UNKNOWN, probe.why)  # Its good answers prove too little.
+            return Served(Health.UNKNOWN, probe.why)  # The probe's successes are inconclusive.
         return Served(row.health or Health.UNKNOWN, row.note, row.since_ms, row.callee)
     is_counted = any(it.caller not in state.services for it in state.links.values())
     if state.slo is not None or is_counted or not state.sources:

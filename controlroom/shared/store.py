@@ -1,8 +1,8 @@
-"""What both screens show: the link's events folded together with what the viewer does (pure).
+"""The UI state of the console and the window: engine updates plus user navigation. No I/O.
 
-No widget and no clock: time comes in as monotonic nanoseconds. The store keeps the last minute of
-states, which share every row that did not change, so that a viewer can pause and step back while
-the live state goes on.
+The store uses no widgets and no clock; time is passed in as monotonic nanoseconds. It keeps the
+last minute of states, which share their unchanged rows, so that the user can pause and step back
+while live updates continue.
 """
 
 from collections import deque
@@ -16,43 +16,45 @@ from engine.stream.state import QuestionRow, ScreenState, TimelineEntry
 from engine.stream.wire import Reply
 
 HISTORY = 600
-"""States kept for stepping back: a minute at ten a second."""
+"""Number of states kept for stepping back: one minute at ten updates per second."""
 STALE_NS = 3_000_000_000
-"""The engine speaks every second; after three it is late."""
+"""Age at which the state counts as stale. The engine sends at least one update per second."""
 
 
 _NOTHING = ScreenState()
 ELSEWHERE = "its story so far: main.py incident show"
-"""In place of a timeline: that of one incident alone is sent."""
+"""Placeholder for the timeline of other open incidents, since the engine sends only one timeline."""
 
 
 class LinkStatus(StrEnum):
-    """How the screen stands with the engine."""
+    """The status of the client's connection to the engine."""
 
     CONNECTING = "connecting"
     LIVE = "live"
     STALE = "stale"
     WAITING = "waiting"
     REPLAY = "replay"
-    """What is shown has happened before; nothing can be ordered."""
+    """A recording is being shown, so no commands can be sent."""
 
 
 class Moment(msgspec.Struct, frozen=True, gc=False):
-    """A state and when it arrived."""
+    """A state and the time at which it was received."""
 
     number: int
-    """Counts from 1, without gaps, whatever the link went through."""
+    """Sequence number that starts at 1 and has no gaps, even across reconnects."""
     received_ns: int
     state: ScreenState
 
 
 class Store:
-    """The live state, a minute of history, and where the viewer is looking."""
+    """The live state, one minute of history and the user's current position and selection."""
 
     def __init__(self, *, replayed: bool = False, history: int = HISTORY) -> None:
-        """Empty; ``replayed`` says that what comes is a recording and not an engine.
+        """Create an empty store.
 
-        ``history`` is how many states are kept for stepping back.
+        Args:
+            replayed: Whether the updates come from a recording instead of a live engine.
+            history: Number of states to keep for stepping back.
         """
         self._replayed = replayed
         self._moments: deque[Moment] = deque(maxlen=history)
@@ -62,24 +64,27 @@ class Store:
         self._replies: deque[Reply] = deque(maxlen=16)
         self._news: deque[News] = deque(maxlen=16)
         self.epoch = 0
-        """Which start of the engine the live state comes from."""
+        """Identifier of the engine start that the live state comes from."""
         self.gaps = 0
-        """Updates that the engine left out because this screen was too slow."""
+        """Number of updates that the engine skipped because this client was too slow."""
         self.answers_names = False
-        """Whether questions about names can be answered at this screen."""
+        """Whether this client can answer prompts about unknown names in the telemetry."""
         self.answered: set[str] = set()
-        """Names about which the viewer has answered; the engine may ask for a moment longer."""
+        """Telemetry names that the user has already answered. The engine may still list them briefly."""
         self._chosen = ("", 0)
-        """The incident that the viewer wants to see, and since when; empty for the one that the engine shows."""
-        self._views: deque[tuple[ScreenState, tuple[str, int], ScreenState]] = deque(maxlen=2)
-        """What became of the live state and of one that is held, with the incident that was chosen."""
-        self.selected: dict[str, str] = {}
-        """By panel, the id of what the viewer has chosen: an id stays what it is, a row moves."""
+        """Key of the incident that the user selected, and the time of selection.
 
-    # --- what happens ---------------------------------------------------------------------------
+        An empty key means the incident that the engine selected.
+        """
+        self._views: deque[tuple[ScreenState, tuple[str, int], ScreenState]] = deque(maxlen=2)
+        """Cache of (state, selection, resulting view) for the live state and the paused state."""
+        self.selected: dict[str, str] = {}
+        """ID of the selected item, by panel. IDs are used because row positions change."""
+
+    # --- incoming events --------------------------------------------------------------------------
 
     def take(self, event: LinkEvent) -> None:
-        """Let one event of the link happen."""
+        """Apply one event from the connection."""
         match event:
             case Connected():
                 self._connected, self._waiting = True, None
@@ -95,29 +100,29 @@ class Store:
             case Answered(reply):
                 self._replies.append(reply)
             case Happened():
-                pass  # The state holds as much of the timeline and the ledger as this screen draws.
+                pass  # The state already includes as much of the timeline and ledger as is drawn.
 
     def replies(self) -> list[Reply]:
-        """The replies that have not been taken yet."""
+        """Return and clear the pending command replies."""
         taken = list(self._replies)
         self._replies.clear()
         return taken
 
     def news(self) -> list[News]:
-        """What a person who ordered a drill wants to be told, and has not been yet."""
+        """Return and clear the drill results that have not been shown yet."""
         taken = list(self._news)
         self._news.clear()
         return taken
 
-    # --- what is shown --------------------------------------------------------------------------
+    # --- displayed state --------------------------------------------------------------------------
 
     @property
     def live(self) -> ScreenState:
-        """The newest state, with the incident that the viewer has chosen; what commands are checked against."""
+        """The newest state, focused on the selected incident. Commands are validated against it."""
         return self._as_chosen(self._moments[-1].state) if self._moments else _NOTHING
 
     def _as_chosen(self, state: ScreenState) -> ScreenState:
-        """``state`` with the chosen incident: the same one each time, so that nothing is painted twice."""
+        """Return ``state`` focused on the selected incident, cached to avoid needless redraws."""
         for known, chosen, view in self._views:
             if known is state and chosen == self._chosen:
                 return view
@@ -126,24 +131,24 @@ class Store:
         return view
 
     def look_at_next(self) -> None:
-        """Show the next one of the incidents that are open; after the last the first again."""
+        """Select the next open incident, wrapping around after the last one."""
         shown = self.live.incident
         keys: list[str] = sorted([*self.live.beside, *([shown.key] if shown is not None else [])])
         if shown is not None and len(keys) > 1:
             self.look_at(keys[(keys.index(shown.key) + 1) % len(keys)])
 
     def look_at(self, key: str) -> None:
-        """Show the open incident called ``key``, until another one begins to hurt users."""
+        """Select the open incident ``key``, until a newer incident starts to affect users."""
         self._chosen = (key, self._moments[-1].state.at_ms if self._moments else 0)
 
     @property
     def shown(self) -> ScreenState:
-        """The state to draw: the newest one, or the one that is held."""
+        """The state to draw: the newest one or, while paused, the one at the pause position."""
         return self._as_chosen(self._held.state) if self._held is not None else self.live
 
     @property
     def question(self) -> QuestionRow | None:
-        """Whose telemetry the viewer is asked about now: one name after the other."""
+        """The next unanswered prompt about an unknown name in the telemetry, if any."""
         if self._replayed:
             return None
         waiting = self.live.questions.values()
@@ -151,11 +156,11 @@ class Store:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing has ever arrived."""
+        """Whether no state has been received yet."""
         return not self._moments
 
     def status(self, now_ns: int) -> LinkStatus:
-        """How the screen stands with the engine."""
+        """Return the status of the connection to the engine."""
         if self._replayed:
             return LinkStatus.REPLAY
         if self._waiting is not None:
@@ -165,27 +170,27 @@ class Store:
         return LinkStatus.STALE if self.age_ns(now_ns) > STALE_NS else LinkStatus.LIVE
 
     def age_ns(self, now_ns: int) -> int:
-        """How long ago the newest state arrived; 0 while there is none."""
+        """Return the time since the newest state arrived, or 0 if there is none."""
         return max(0, now_ns - self._moments[-1].received_ns) if self._moments else 0
 
     @property
     def reason(self) -> str:
-        """Why there is no connection; empty while there is one."""
+        """The reason why the engine is disconnected. Empty while it is connected."""
         return self._waiting.reason if self._waiting is not None else ""
 
     def retry_in_ns(self, now_ns: int) -> int:
-        """How long until the link tries again; 0 while it is connected or trying."""
+        """Return the time until the next reconnect attempt, or 0 while connected or connecting."""
         return max(0, self._waiting.retry_ns - now_ns) if self._waiting is not None else 0
 
     # --- pausing and stepping back --------------------------------------------------------------
 
     @property
     def paused(self) -> bool:
-        """Whether a state is held while the live one goes on."""
+        """Whether the display is paused. Live updates are still received."""
         return self._held is not None
 
     def pause(self) -> None:
-        """Hold what is shown now."""
+        """Pause the display at the current state."""
         if self._held is None and self._moments:
             self._held = self._moments[-1]
 
@@ -194,35 +199,36 @@ class Store:
         self._held = None
 
     def step(self, by: int) -> None:
-        """Hold the state ``by`` updates later (negative: earlier), as far as history reaches."""
+        """Pause and move ``by`` updates forward (backward if negative), within the kept history."""
         self.pause()
         if self._held is None:
             return
         wanted = self._held.number + by
         first, last = self._moments[0], self._moments[-1]
         if wanted <= first.number:
-            # What has left the history while it was held is still what is held.
+            # If the paused state has dropped out of the history, stepping back stays on it.
             self._held = first if self._held.number >= first.number or by > 0 else self._held
         else:
             self._held = self._moments[min(wanted, last.number) - first.number]
 
     @property
     def behind(self) -> int:
-        """How many updates the held state is behind the live one."""
+        """Number of updates by which the paused state is behind the live state."""
         return self._moments[-1].number - self._held.number if self._held is not None else 0
 
     @property
     def behind_ns(self) -> int:
-        """How much older the held state is than the live one."""
+        """Time by which the paused state is behind the live state."""
         return (
             self._moments[-1].received_ns - self._held.received_ns if self._held is not None else 0
         )
 
 
 def _with_incident(state: ScreenState, key: str, chosen_ms: int) -> ScreenState:
-    """``state``, about the incident called ``key`` where that is open beside the one that it is about.
+    """Return ``state`` with the open incident ``key`` as its displayed incident.
 
-    What has begun to hurt users since somebody chose comes first.
+    If the engine's displayed incident affects users and opened after ``chosen_ms``, it takes
+    priority and ``state`` is returned unchanged.
     """
     chosen, shown = state.beside.get(key), state.incident
     is_news = shown is not None and shown.hurts_users and shown.opened_ms > chosen_ms

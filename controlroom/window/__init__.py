@@ -1,1 +1,1 @@
-"""The 3D window: the fleet, the council and every consensus message, live or replayed."""
+"""The 3D window, which shows the fleet, the agents and all consensus messages, live or replayed."""

@@ -1,15 +1,15 @@
-"""Everything that a key does in the window, with the key it has by default (pure).
+"""The window's keyboard actions and their default keys. No I/O.
 
-What the console does too has the same name there, and the same key but for the deploy drawer: the
-drawer has the ``D``. Keys are written as Qt writes
-them: ``Space``, ``Ctrl+S``, ``[``; several are separated by spaces.
+Actions that the console also has use the same name and the same key. The exception is the deploy
+drawer, because ``D`` opens the details drawer. Keys use Qt's notation (``Space``, ``Ctrl+S``,
+``[``), and spaces separate alternative keys.
 """
 
 from typing import NamedTuple
 
 
 class Action(NamedTuple):
-    """One thing that a key does."""
+    """A keyboard action with its default keys, its help text and its group."""
 
     id: str
     keys: str
@@ -64,5 +64,5 @@ GROUPS = (COMMANDS, TIME, LOOKING, SCREEN)
 
 
 def action_ids() -> set[str]:
-    """What the table ``[window]`` of a keymap file may name."""
+    """Return the action IDs that the ``[window]`` table of a keymap file may override."""
     return {action.id for action in ACTIONS}

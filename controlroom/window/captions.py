@@ -1,7 +1,7 @@
-"""The presentation: an incident tells itself, sentence by sentence, from what really happened (pure).
+"""Presentation mode: captions that narrate an incident from its recorded events. No I/O.
 
-What the swarm does within a second nobody can read within a second: each sentence stays for
-``DWELL_S`` at least, and the next one waits for it.
+The swarm acts faster than anyone can read, so each caption stays for at least ``DWELL_S`` and
+delays the next one.
 """
 
 from collections.abc import Sequence
@@ -17,18 +17,18 @@ from engine.stream.state import ScreenState
 
 DWELL_S = 2.6
 JUMP_S = 20.0
-"""More than playing at any speed moves between two looks: somebody has scrubbed."""
+"""A jump in the timeline larger than this cannot come from playback, so the user has scrubbed."""
 TELLING, HELD = 0.5, 0.02
-"""Speeds during an incident when all is said, and while what is on screen is not said yet."""
+"""Playback speeds during an incident: when captions are up to date, and while they lag behind."""
 CATCHING_UP = 2.0
-"""Speed at which a live presentation comes back to what happens now, after the incident."""
+"""Playback speed at which a live presentation catches up with the present after an incident."""
 LONGEST_S = 14.0
-"""A sentence that nothing follows leaves after so long."""
+"""Time after which a caption disappears if no other caption follows."""
 OVERVIEW, COUNCIL, SERVICE, ACTUATOR = "overview", "council", "service", "actuator"
 
 
 class Caption(NamedTuple):
-    """What is said, and what the camera looks at meanwhile."""
+    """A caption's text and colour, and the camera's target while it is shown."""
 
     eyebrow: str
     title: str
@@ -38,37 +38,37 @@ class Caption(NamedTuple):
 
 
 class Cue(NamedTuple):
-    """A caption and when what it tells happened."""
+    """A caption and the time of the event that it describes."""
 
     at_s: float
     caption: Caption
 
 
 class Said(NamedTuple):
-    """What is to be read now."""
+    """The current caption, with the timing information needed to pace playback."""
 
     caption: Caption
     waiting: int
-    """Sentences of what has happened already that have not been said yet."""
+    """Number of captions for past events that have not been shown yet."""
     left_s: float = 0.0
-    """How long the caption still takes to be read."""
+    """Remaining reading time of the current caption."""
     ahead_s: float = float("inf")
-    """How much later, on the timeline, the next thing happens that there is a sentence for."""
+    """Timeline seconds until the next event that has a caption."""
 
 
 _FIRST_OF = frozenset(
     {"opened", "open", "diagnosed", "proposed", "assessed", "asks", "decided", "certificate",
      "recovered"}
 )  # fmt: skip
-"""Of these, the first one in an attempt is told; the others repeat it."""
+"""Event kinds that get a caption only the first time in each attempt, because they repeat."""
 
 
 _SEEN_LATER = {"certificate": FLY_S, "acted": CARRY_S, "recovered": FALL_S}
-"""After the step before it, so that a thing is said when it is seen and not while it still flies."""
+"""Minimum delay after the previous caption, so that a caption appears when its animation ends."""
 
 
 def cues(marks: Sequence[Mark]) -> list[Cue]:
-    """The sentences that tell what ``marks`` stand for, in their order."""
+    """Return the captions for the timeline events ``marks``, in order."""
     found: list[Cue] = []
     said: set[tuple[str, str]] = set()
     agreed = 0
@@ -92,26 +92,26 @@ def cues(marks: Sequence[Mark]) -> list[Cue]:
 
 
 class Presenter:
-    """Says sentence after sentence: none before it has happened, none shorter than it takes to read.
+    """Scheduler that shows each caption after its event, and long enough to be read.
 
-    What the swarm does in one second takes a dozen to tell: the picture is slowed down meanwhile
-    (``pace``), so that it shows what is being said. Whoever scrubs is told where he is.
+    One second of swarm activity can take a dozen seconds to narrate, so ``pace`` slows playback to
+    keep the scene in step. After scrubbing, the caption for the new position is shown.
     """
 
     def __init__(self) -> None:
         self._count = 0
-        """Sentences said so far."""
+        """Number of captions shown so far."""
         self._since_s = float("-inf")
         self._t_s = float("-inf")
 
     def step(self, now_s: float, t_s: float, found: Sequence[Cue], state: ScreenState) -> Said:
-        """What is to be read.
+        """Advance to the next caption if it is due, and return the current one.
 
         Args:
-            now_s: the reader's clock.
-            t_s: what is on screen, on the timeline.
-            found: from ``cues``.
-            state: what is on screen.
+            now_s: The current real time.
+            t_s: The displayed position on the timeline.
+            found: The result of ``cues``.
+            state: The displayed state.
         """
         due = sum(cue.at_s <= t_s for cue in found)
         jumped = t_s < self._t_s - 0.5 or t_s > self._t_s + JUMP_S
@@ -133,12 +133,12 @@ class Presenter:
 
 
 def pace(said: Said, state: ScreenState, *, live: bool = False) -> float:
-    """How fast the picture goes on, so that it comes to the next thing when there are words for it.
+    """Return the playback speed that reaches the next event just when its caption can be shown.
 
     Args:
-        said: what is being read.
-        state: what is on screen.
-        live: whether there is a present to come back to.
+        said: The current caption and its timing.
+        state: The displayed state.
+        live: Whether there is a live stream to catch up with.
     """
     incident = state.incident
     under_way = incident is not None and not incident.closed_ms

@@ -1,7 +1,6 @@
-"""What the panels over the scene say, as rows of words and bars (pure).
+"""Content of the panels that overlay the 3D scene, as rows of text and bars. No I/O.
 
-Who paints them decides the pixels; here is what is told, and that each status has a glyph and a
-word beside its colour.
+The painter decides the pixel layout. Every status has a symbol and a word as well as a colour.
 """
 
 from typing import NamedTuple
@@ -12,11 +11,11 @@ from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS,
 from engine.stream.state import IncidentRow, ScreenState, SwarmRow
 
 LONG = 96
-"""Characters of a line that is cut, with an ellipsis, where it would be longer."""
+"""Maximum line length in characters. Longer lines are truncated with an ellipsis."""
 
 
 class Span(NamedTuple):
-    """Words of one colour."""
+    """A piece of text in one colour."""
 
     text: str
     colour: Colour = INK
@@ -24,7 +23,7 @@ class Span(NamedTuple):
 
 
 class Text(NamedTuple):
-    """One line of words; ``right`` stands at the right edge."""
+    """One line of text. The spans in ``right`` are right-aligned."""
 
     spans: tuple[Span, ...]
     right: tuple[Span, ...] = ()
@@ -32,44 +31,44 @@ class Text(NamedTuple):
 
 
 class Bar(NamedTuple):
-    """How far something has come, with a mark where it is enough."""
+    """A progress bar with an optional threshold mark."""
 
     label: str
     value: float
     total: float
     enough: float
-    """0 where there is no mark."""
+    """Value at which the threshold mark is drawn, or 0 for no mark."""
     colour: Colour
     words: str
 
 
 class Spark(NamedTuple):
-    """A share over time, per mille, oldest first; the newest stands at the right edge."""
+    """A sparkline of values in parts per thousand, oldest first, with the newest at the right edge."""
 
     values: tuple[int, ...]
     room: int
-    """Values for which there is room: what is not known yet stays empty at the left."""
+    """Number of slots. If there are fewer values, the slots on the left stay empty."""
 
 
 Row = Text | Bar | Spark
 
 
 class Card(NamedTuple):
-    """One panel."""
+    """The title and rows of one overlay panel."""
 
     title: str
     rows: tuple[Row, ...]
     edge: Colour | None = None
-    """Colour of the edge, where the panel itself has a status."""
+    """Border colour that shows the panel's overall status, if it has one."""
 
 
 def text(words: str, colour: Colour = INK, *, mono: bool = False, large: bool = False) -> Text:
-    """One line of one colour."""
+    """Return a single-colour line of text."""
     return Text((Span(cut(words), colour, mono),), large=large)
 
 
 def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> list[Row]:
-    """Words over several lines of so many characters; what does not fit is cut, with an ellipsis."""
+    """Wrap text to at most ``most`` lines of ``wide`` characters, ending in an ellipsis if cut."""
     lines: list[str] = []
     line = ""
     for word in cut(words, 400).split(" "):
@@ -85,7 +84,7 @@ def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> 
 
 
 def cut(words: str, most: int = LONG) -> str:
-    """``words``, printable, at most so many characters long."""
+    """Replace the unprintable characters in ``words`` and truncate it to ``most`` characters."""
     said = "".join(letter if letter.isprintable() else "·" for letter in words)
     return said if len(said) <= most else said[: most - 1] + "…"
 
@@ -94,7 +93,7 @@ def cut(words: str, most: int = LONG) -> str:
 
 
 def incident_card(state: ScreenState) -> Card:
-    """What is wrong, how bad it is, what is to be done about it."""
+    """Return the incident panel: the failure, its impact and the plan."""
     row = state.incident
     if row is None:
         return Card("INCIDENT", (*_nothing(state), *_slo(state)))
@@ -137,7 +136,7 @@ def _status(row: IncidentRow) -> tuple[str, Colour]:
         return "! waits for an operator", WARN
     if row.status == "claimed":
         return f"? {word}", WARN
-    # On its way to a repair, but not mended yet: the cross is for what nothing is done about.
+    # A fix is in progress. The cross is reserved for incidents that have no response yet.
     answered = row.status in ("proposed", "decided", "certified", "acted")
     return (f"▸ {word}", KINDS["commit"].colour) if answered else (f"✖ {word}", BAD)
 
@@ -155,7 +154,7 @@ def _slo(state: ScreenState) -> list[Row]:
 
 
 def _users(state: ScreenState) -> list[Row]:
-    """What the promise says, where no probe counts."""
+    """Return the rows with the synthetic probe's status, for fleets without an SLO probe."""
     users = served(state)
     if users is None:
         return []
@@ -193,11 +192,11 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
     return rows
 
 
-# --- the council ------------------------------------------------------------------------------------
+# --- the agents -----------------------------------------------------------------------------------
 
 
 def council_card(frame: Frame) -> Card:
-    """Who leads, how many faults are left, how far the round on screen has come."""
+    """Return the agents panel: the primary, the fault budget and the current round's progress."""
     swarm, tally = frame.state.swarm, frame.tally
     if swarm is None:
         return Card("COUNCIL", (text("○ not heard yet", DIM),))
@@ -230,7 +229,7 @@ def council_card(frame: Frame) -> Card:
 
 
 def votes_bar(label: str, votes: int, swarm: SwarmRow) -> Bar:
-    """How many votes of a phase there are, with the quorum marked."""
+    """Return a bar with the number of votes in a consensus phase and a mark at the quorum."""
     done = votes >= swarm.quorum
     said = f"{'✓ ' if done else ''}{votes} of {swarm.n}"
     colour = OK if done else KINDS[label].colour
@@ -241,7 +240,7 @@ def votes_bar(label: str, votes: int, swarm: SwarmRow) -> Bar:
 
 
 def legend_card(frame: Frame) -> Card:
-    """What moves means what, and what is drawn together."""
+    """Return the legend, which explains the scene's symbols and lists what is aggregated."""
     kinds: list[Row] = [
         Text((Span(f"{KINDS[kind].glyph} ", KINDS[kind].colour), Span(words, DIM)))
         for kind, words in (
@@ -260,7 +259,7 @@ def legend_card(frame: Frame) -> Card:
 
 
 def folded_rows(frame: Frame) -> list[Row]:
-    """What is not drawn on its own: counted, never hidden."""
+    """Return a count for each kind of item that is aggregated instead of drawn individually."""
     return [
         Text((Span(f"{count} ", INK, mono=True), Span(what, DIM)))
         for what, count in frame.folded.items()
@@ -268,7 +267,7 @@ def folded_rows(frame: Frame) -> list[Row]:
 
 
 def notice_rows(state: ScreenState) -> tuple[Row, ...]:
-    """What a person must know now, most urgent first."""
+    """Return the notices that need the user's attention, most urgent first."""
     rows: list[Row] = []
     if state.swarm is not None and state.swarm.frozen:
         rows.append(text("‖ FROZEN  all automation is stopped", WARN))
@@ -288,7 +287,7 @@ def _span(milliseconds: int) -> str:
 
 
 def words_of(card: Card) -> str:
-    """A card as plain text, to be copied."""
+    """Return a card as plain text, for the clipboard."""
     lines = [card.title] if card.title else []
     for row in card.rows:
         match row:

@@ -1,22 +1,24 @@
-"""Which of the slower things a frame does beside drawing: seldom two of them in one (pure).
+"""Scheduling of the slow per-frame tasks, so that they rarely fall into the same frame. No I/O.
 
-Placing the labels and looking at the panels cost as much as a frame each. Whoever does both in the
-same frame has made the slowest frame of all.
+Placing labels and refreshing panels each cost as much as drawing a frame, so a frame that does both
+is the slowest of all.
 """
 
 from enum import Enum
 
 LABELS_S = 0.1
-"""With a still camera, labels are placed anew so often; with a moving one, in every frame."""
+"""Interval between label placements while the camera is still. A moving camera does it every frame."""
 PANELS_S = 0.025
-"""The next of five parts of the panels is looked at so often: each eight times a second, faster than
-anybody reads."""
+"""Interval between refreshes of one of the five panel groups.
+
+Each group is thus refreshed eight times a second, which is faster than anyone reads.
+"""
 LONGEST_S = 0.06
-"""It waits no longer than this for a frame that places no labels."""
+"""Maximum time that a panel refresh waits for a frame without label placement."""
 
 
 class Chore(Enum):
-    """What is to be done beside drawing."""
+    """The extra work that a frame does in addition to drawing."""
 
     NOTHING = "nothing"
     LABELS = "labels"
@@ -25,17 +27,17 @@ class Chore(Enum):
 
     @property
     def places_labels(self) -> bool:
-        """Whether labels are to be placed."""
+        """Whether this frame places the labels."""
         return self in (Chore.LABELS, Chore.BOTH)
 
     @property
     def refreshes_panels(self) -> bool:
-        """Whether panels are to be looked at."""
+        """Whether this frame refreshes the panels."""
         return self in (Chore.PANELS, Chore.BOTH)
 
 
 class Chores:
-    """Remembers when each was done last."""
+    """Scheduler that tracks when the labels and the panels were last updated."""
 
     def __init__(self) -> None:
         self._labels_s = float("-inf")
@@ -43,11 +45,11 @@ class Chores:
         self._seen_from: object = None
 
     def due(self, now_s: float, seen_from: object) -> Chore:
-        """What the frame at ``now_s`` does; it counts as done.
+        """Return the tasks for the frame at ``now_s``, and mark them as done.
 
         Args:
-            now_s: the viewer's clock.
-            seen_from: the camera's place; another one than before moves all labels.
+            now_s: The current real time.
+            seen_from: The camera position. If it has changed, all labels must be placed again.
         """
         labels = seen_from != self._seen_from or now_s - self._labels_s >= LABELS_S
         waited_s = now_s - self._panels_s

@@ -1,4 +1,4 @@
-"""What the deploy drawer says of an environment: its run, its checks, the plan's hazards (pure)."""
+"""Content of the deploy drawer: an environment's run, health checks and plan hazards. No I/O."""
 
 from collections.abc import Sequence
 
@@ -16,13 +16,13 @@ _PART_LINES = 3
 
 
 def environment_words(row: DeployRow) -> str:
-    """An environment in a few words, for its button."""
+    """Return the short label for an environment's button."""
     at_work = "▸ " if row.busy else ""
     return f"{HEALTH[row.health].glyph} {row.environment}   {at_work}{row.phase or 'no run'}"
 
 
 def deploy_card(row: DeployRow | None) -> Card:
-    """What is known of one environment."""
+    """Return the card with the details of one environment."""
     if row is None:
         said = "This engine deploys nothing: it was started without a deployer."
         return Card("DEPLOY", tuple(wrapped(said, DIM)))
@@ -60,7 +60,7 @@ def _run(row: DeployRow) -> list[Row]:
 
 
 def _lines(title: str, entries: Sequence[str], nothing: str = "") -> list[Row]:
-    """Entries that begin with a word for their health; those that there is no room for are counted."""
+    """Render entries that start with a health status. Entries beyond the limit are only counted."""
     if not entries:
         return [heading(title), text(nothing, DIM)] if nothing else []
     rows: list[Row] = [heading(title)]

@@ -1,4 +1,4 @@
-"""What the drawer says of a chosen thing: evidence, votes, digests, figures (pure)."""
+"""Content of the details drawer for the selected object: evidence, votes and metrics. No I/O."""
 
 from controlroom.shared.meaning import concerns
 from controlroom.window.cards import (
@@ -36,12 +36,12 @@ _MOST_SAID = 6
 
 
 def details(thing: str, frame: Frame, message: Sent | None = None) -> Card | None:
-    """What is known about a chosen thing; none where it is not there any more.
+    """Return the details card of the selected object, or None if the object no longer exists.
 
     Args:
-        thing: id as ``scene.picking`` gives it.
-        frame: what is on screen.
-        message: the message that ``thing`` names, for one.
+        thing: The object's ID, as returned by ``scene.picking``.
+        frame: The displayed frame.
+        message: The consensus message, if ``thing`` refers to one.
     """
     kind, _, name = thing.partition(":")
     match kind:
@@ -68,16 +68,16 @@ def details(thing: str, frame: Frame, message: Sent | None = None) -> Card | Non
 
 
 def fact(name: str, value: str, colour: tuple[int, int, int] = INK) -> Text:
-    """A name at the left and a value at the right."""
+    """Return a row with a name on the left and a value on the right."""
     return Text((Span(name, DIM),), (Span(cut(value, 34), colour, mono=True),))
 
 
 def heading(words: str) -> Text:
-    """A line that begins a part."""
+    """Return a section heading row."""
     return text(words.upper(), DIM, mono=True)
 
 
-# --- one thing each -----------------------------------------------------------------------------------
+# --- one card per object type ---------------------------------------------------------------------
 
 
 def _agent(name: str, frame: Frame) -> Card | None:
@@ -112,7 +112,7 @@ def _agent(name: str, frame: Frame) -> Card | None:
 
 
 def _said_by(name: str, state: ScreenState) -> list[Row]:
-    """The newest words of an agent in this incident, the newest first: its evidence."""
+    """Return an agent's latest timeline entries in this incident as its evidence, newest first."""
     rows: list[Row] = []
     said = [entry for entry in state.timeline if entry.who == name]
     for entry in reversed(said[-_MOST_SAID:]):
@@ -163,7 +163,7 @@ def _traffic(row: ServiceRow | LinkRow) -> list[Row]:
 def _link(row: LinkRow) -> Card:
     title = text(f"{row.caller} → {row.callee}", INK, large=True)
     if row.health is not None:
-        # Asked now and then by the swarm: there are no requests to count.
+        # This link is checked by a synthetic probe, so it has no request counts.
         look = HEALTH[row.health]
         return Card("CALL", (title, fact("users get", f"{look.glyph} {row.note}", look.colour)))
     return Card("CALL", (title, *_traffic(row)), BAD if row.errors >= 0.1 else None)
@@ -214,7 +214,7 @@ def _lack(lack: Lack) -> Card:
 
 
 def _contradicted(sent: Sent, frame: Frame) -> tuple[str, str] | None:
-    """Both digests in hexadecimal, where the sender contradicted itself in this round."""
+    """Return both digests in hexadecimal if the sender sent conflicting messages in this round."""
     event = sent.event
     sender = frame.seats.row_of.get(event.sender)
     if sender is None or event.kind not in KIND_NAMES:
@@ -284,5 +284,5 @@ def _incident(state: ScreenState) -> Card | None:
 
 
 def name_of(picked: Picked | None) -> str:
-    """What a tooltip says of the thing under the pointer."""
+    """Return the tooltip text for the object under the pointer."""
     return picked.id.partition(":")[2] or picked.id if picked is not None else ""

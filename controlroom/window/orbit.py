@@ -1,7 +1,7 @@
-"""The camera: orbits, pans and zooms about a goal, flies from one view to the next (pure).
+"""The orbit camera: rotation, pan and zoom around a target, and animated transitions. No I/O.
 
-Z is up always, so nobody ever has to find it again. All of it is a function of what was done and of
-the clock.
+The Z axis always points up, so the user cannot lose orientation. The pose depends only on the
+user's input and the time.
 """
 
 import math
@@ -15,20 +15,20 @@ FLIGHT_S = 0.9
 LOWEST, HIGHEST = math.radians(-8.0), math.radians(86.0)
 NEAREST, FARTHEST = 3.0, 90.0
 DRAG_RAD = math.radians(0.32)
-"""Turned for each pixel that the pointer is dragged."""
+"""Rotation in radians per pixel of pointer drag."""
 ZOOM = 0.88
-"""Distance after one step of the wheel, as a share of the one before."""
+"""Factor by which one mouse wheel step multiplies the camera distance."""
 CLOSE = 9.5
-"""Distance from which one thing is looked at."""
+"""Camera distance for a close-up of a single object."""
 MAX_REACH = 40.0
 ROOM = 1.2
-"""The overview stands back by so much: panels lie over the picture's corners."""
+"""Factor by which the overview camera moves back, because panels cover the corners of the view."""
 
 Place = tuple[float, float, float]
 
 
 class Pose(NamedTuple):
-    """A camera by angles (radians), distance and goal."""
+    """A camera pose: azimuth and elevation in radians, distance and target point."""
 
     azimuth: float
     elevation: float
@@ -37,7 +37,7 @@ class Pose(NamedTuple):
 
     @property
     def place(self) -> Place:
-        """Where the camera is."""
+        """The camera's position."""
         flat = self.distance * math.cos(self.elevation)
         return (
             self.goal[0] + flat * math.cos(self.azimuth),
@@ -47,17 +47,17 @@ class Pose(NamedTuple):
 
 
 class View(msgspec.Struct, frozen=True):
-    """What the camera does by itself: keeps everything in sight, or stays with one thing."""
+    """The camera's automatic mode: show the whole scene, or follow one object."""
 
     follows: str = ""
-    """Id of the thing; empty for the overview and for a camera that a hand has moved."""
+    """ID of the followed object. Empty in the overview and after the user has moved the camera."""
 
 
 class Orbit:
-    """A camera that a hand moves and that flies by itself when asked.
+    """A camera that the user can move and that can fly to a target.
 
     Args:
-        still: reduced motion: it cuts instead of flying.
+        still: Reduced motion. The camera jumps instead of flying.
     """
 
     def __init__(self, *, still: bool = False) -> None:
@@ -68,18 +68,18 @@ class Orbit:
         self._overview = True
         self._reach = 5.2
         self.covered = 0.0
-        """Share of the picture's height that something lies over at the bottom: overviews keep clear."""
+        """Fraction of the view's height that an overlay covers at the bottom. The overview avoids it."""
 
-    # --- what the viewer does -----------------------------------------------------------------------
+    # --- user input -------------------------------------------------------------------------------
 
     def turn(self, dx: float, dy: float, now_s: float) -> None:
-        """Orbit by a drag of the pointer, in pixels."""
+        """Orbit the camera by a pointer drag, given in pixels."""
         pose = self.pose(now_s)
         elevation = min(max(pose.elevation + dy * DRAG_RAD, LOWEST), HIGHEST)
         self._hold(pose._replace(azimuth=pose.azimuth - dx * DRAG_RAD, elevation=elevation))
 
     def pan(self, dx: float, dy: float, height: int, now_s: float) -> None:
-        """Move goal and camera by a drag of the pointer, in pixels of a view ``height`` high."""
+        """Move the camera and its target by a pointer drag, in pixels of a view ``height`` pixels high."""
         pose = self.pose(now_s)
         unit = 2 * pose.distance * math.tan(math.radians(ANGLE_DEG) / 2) / max(1, height)
         right = (-math.sin(pose.azimuth), math.cos(pose.azimuth))
@@ -94,7 +94,7 @@ class Orbit:
         self._hold(pose._replace(goal=goal))
 
     def zoom(self, steps: float, now_s: float) -> None:
-        """Nearer (positive) or farther, in steps of the wheel; what is followed stays followed."""
+        """Zoom in (positive) or out by mouse wheel steps. A followed object stays followed."""
         pose = self.pose(now_s)
         distance = min(max(pose.distance * ZOOM**steps, NEAREST), FARTHEST)
         follows = self.view
@@ -102,35 +102,35 @@ class Orbit:
         self.view = follows
 
     def home(self, width: int, height: int, now_s: float, reach: float = 5.2) -> None:
-        """Fly to where everything is in sight; ``reach`` is the council's radius."""
+        """Fly to the overview of the whole scene. ``reach`` is the radius of the ring of agents."""
         self._reach = reach
         self._fly(self._all(width, height, reach), now_s)
         self._overview = True
         self.view = View()
 
     def go_to(self, thing: str, place: Place, now_s: float, distance: float = CLOSE) -> None:
-        """Fly to ``thing`` and stay with it wherever it goes."""
+        """Fly to the object ``thing`` and follow it when it moves."""
         pose = self.pose(now_s)
         self._fly(pose._replace(goal=place, distance=min(pose.distance, distance)), now_s)
         self.view = View(thing)
 
     def keep_up(self, place: Place, now_s: float) -> None:
-        """What is followed is at ``place`` now."""
+        """Move the camera's target to ``place``, the new position of the followed object."""
         if now_s - self._since_s < FLIGHT_S:
             self._to = self._to._replace(goal=place)
         else:
             self._to = self._from = self.pose(now_s)._replace(goal=place)
 
     def fit(self, width: int, height: int, now_s: float, reach: float) -> None:
-        """The window or the council has another size: an overview stays one."""
+        """Refit the overview after the window or the ring of agents has changed size."""
         if self._overview and now_s - self._since_s >= FLIGHT_S:
             self._reach = reach
             self._from = self._to = self._all(width, height, reach)
 
-    # --- what is asked ------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def pose(self, now_s: float) -> Pose:
-        """The camera at ``now_s``."""
+        """Return the camera pose at ``now_s``."""
         share = 1.0 if self.still else min(1.0, max(0.0, (now_s - self._since_s) / FLIGHT_S))
         if share >= 1.0:
             return self._to
@@ -149,7 +149,7 @@ class Orbit:
         )
 
     def eye(self, width: int, height: int, now_s: float) -> Eye:
-        """What the scene is seen by, on a picture of that size."""
+        """Return the camera projection at ``now_s`` for a view of the given size."""
         pose = self.pose(now_s)
         return look(pose.place, pose.goal, max(1, width), max(1, height))
 
@@ -168,7 +168,7 @@ class Orbit:
 
 
 def pose_of(eye: Eye) -> Pose:
-    """The pose that sees what ``eye`` does."""
+    """Return the pose that has the same position and target as the camera ``eye``."""
     dx, dy, dz = (float(it) for it in eye.place - eye.goal)
     distance = math.sqrt(dx * dx + dy * dy + dz * dz)
     goal = (float(eye.goal[0]), float(eye.goal[1]), float(eye.goal[2]))
@@ -181,7 +181,7 @@ def _all(width: int, height: int, reach: float) -> Pose:
 
 
 def raised(pose: Pose, covered: float) -> Pose:
-    """The pose that sees above the lowest share ``covered`` of the picture what ``pose`` sees in all of it."""
+    """Return a pose that fits the view of ``pose`` above the bottom fraction ``covered``."""
     distance = pose.distance / (1.0 - covered)
     down = covered * distance * math.tan(math.radians(ANGLE_DEG) / 2)
     back = down * math.sin(pose.elevation)

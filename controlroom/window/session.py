@@ -1,6 +1,7 @@
-"""Everything behind the window that needs no window: what came, where the viewer is, what he chose (pure).
+"""The window's state without any widgets: received data, playback position and selection. No I/O.
 
-The window hands in events and the time, and gets a frame to draw; a recording is loaded whole.
+The window passes in events and the time, and gets a frame to draw. A recording is loaded completely
+at the start.
 """
 
 from collections.abc import Sequence
@@ -21,26 +22,29 @@ from engine.stream.recording import Recording
 from engine.stream.state import ScreenState
 
 PRESENTED = 17.0
-"""Distance from which a presentation shows a part: near enough to see, far enough to know where."""
+"""Camera distance in presentation mode: close enough for detail, but far enough for context."""
 LATE_S = 0.3
-"""Live, messages are drawn so much later: the trace reaches the engine some tenths of a second after
-what it tells, and what comes late would begin in the middle of its way."""
+"""Display delay for live messages.
+
+The trace reaches the engine a few tenths of a second late. Without the delay, a message would first
+appear in mid-flight.
+"""
 
 
 class Choice(msgspec.Struct, frozen=True):
-    """What the viewer has picked; ids are those of ``scene.picking``."""
+    """The user's selection, as object IDs from ``scene.picking``."""
 
     thing: str = ""
     found: tuple[str, ...] = ()
-    """What a search found."""
+    """The IDs of the search results."""
 
 
 class Session:
-    """One window's view of one engine, or of one recording.
+    """One window's view of one engine or one recording.
 
     Args:
-        recording: what is replayed; none for a live engine.
-        still: reduced motion.
+        recording: The recording to replay, or None for a live engine.
+        still: Whether reduced-motion mode is on.
     """
 
     def __init__(self, recording: Recording | None = None, *, still: bool = False) -> None:
@@ -57,10 +61,10 @@ class Session:
         if recording is not None:
             self._load(recording)
 
-    # --- what comes ---------------------------------------------------------------------------------
+    # --- input ------------------------------------------------------------------------------------
 
     def take(self, states: Sequence[Received], others: Sequence[LinkEvent], now_s: float) -> None:
-        """Let what a feed gave happen."""
+        """Apply the states and the other events that were taken from the feed."""
         for event in others:
             self.store.take(event)
             if isinstance(event, Happened):
@@ -90,10 +94,10 @@ class Session:
         self.scene.hear(self.timeline.hear(recording.messages))
         self.store.take(Connected(recording.source))
 
-    # --- what is shown ------------------------------------------------------------------------------
+    # --- output -----------------------------------------------------------------------------------
 
     def frame(self, now_s: float, width: int, height: int) -> tuple[Frame, Eye]:
-        """What is to be seen now, by which eye."""
+        """Return the frame and the camera for the time ``now_s``."""
         t_s = self.transport.position(now_s)
         known = [moment for moment in self.timeline.states_around(t_s) if moment.t_s <= t_s]
         moment = known[-1] if known else self._first()
@@ -103,7 +107,7 @@ class Session:
         return self._frame, eye
 
     def _first(self) -> Moment | None:
-        """The first state stands for the time before it, where there is one."""
+        """Return the earliest state, if any. It is also shown for all earlier times."""
         around = self.timeline.states_around(self.timeline.first_s)
         return around[0] if around else None
 
@@ -120,18 +124,18 @@ class Session:
 
     @property
     def shown(self) -> ScreenState:
-        """The state that is on screen."""
+        """The displayed state."""
         return self._frame.state if self._frame is not None else ScreenState()
 
     @property
     def last_frame(self) -> Frame | None:
-        """What was drawn last."""
+        """The most recently computed frame."""
         return self._frame
 
-    # --- choosing -----------------------------------------------------------------------------------
+    # --- selection --------------------------------------------------------------------------------
 
     def choose(self, thing: str) -> None:
-        """Pick ``thing`` (empty: nothing any more): what has nothing to do with it is dimmed."""
+        """Select ``thing`` and dim all unrelated objects. An empty string clears the selection."""
         self.choice = Choice(thing)
         focus = frozenset[str]()
         if thing and self._frame is not None:
@@ -139,19 +143,19 @@ class Session:
         self.scene.focus = focus
 
     def find(self, words: str) -> tuple[str, ...]:
-        """Dim everything but the things whose names hold ``words``; they come back in order."""
+        """Return the IDs of the objects whose names contain ``words``, and dim all other objects."""
         found = tuple(search(self._frame, words)) if self._frame is not None else ()
         self.choice = Choice(found=found)
         self.scene.focus = frozenset(found)
         return found
 
     def visit(self, picked: Picked, now_s: float) -> None:
-        """Choose a thing, fly to it and stay with it."""
+        """Select an object, fly the camera to it and follow it."""
         self.choose(picked.id)
         self.orbit.go_to(picked.id, picked.place, now_s)
 
     def look_at(self, what: str, now_s: float, width: int, height: int) -> None:
-        """Turn the presentation's camera to a part of the picture, without coming too near."""
+        """Point the presentation's camera at a part of the scene, from a moderate distance."""
         it = self._frame.episode if self._frame is not None else None
         place = self.place_of(f"service:{it.service}") if it is not None else None
         if what == SERVICE and it is not None and place is not None:
@@ -162,7 +166,7 @@ class Session:
             self.orbit.home(width, height, now_s)
 
     def next_agent(self, by: int) -> str:
-        """The agent after the chosen one; the first where none is chosen."""
+        """Return the ID of the agent ``by`` positions after the selected one, or else the first agent."""
         ids = self._frame.seats.ids if self._frame is not None else ()
         if not ids:
             return ""
@@ -171,7 +175,7 @@ class Session:
         return f"agent:{ids[place % len(ids)]}"
 
     def place_of(self, thing: str) -> tuple[float, float, float] | None:
-        """Where a thing is now; none for one that is nowhere."""
+        """Return the position of an agent or a service, or None if it is not in the scene."""
         frame = self._frame
         kind, _, name = thing.partition(":")
         if frame is None:
@@ -185,7 +189,7 @@ class Session:
         return None
 
     def message(self, number: int) -> Sent | None:
-        """A message by its number, as far as it is still kept."""
+        """Return the message with this number, or None if it is not stored near the displayed time."""
         t_s = self._frame.t_s if self._frame is not None else 0.0
         near = self.timeline.messages(t_s - 60.0, t_s + 60.0)
         return next((sent for sent in near if sent.number == number), None)

@@ -1,11 +1,11 @@
-"""What happened, on one axis of seconds: states, messages and marks, live and replayed alike (pure).
+"""The window's history of states, messages and incident events on one time axis. No I/O.
 
-The axis is a monotonic clock in seconds: this machine's for a live engine, the engine's own for a
-recording. Messages carry the stamps of the engine's machine; live, they are moved by the smallest
-delay that any batch of them had, so that nothing is shown later than it had to be.
+The axis is a monotonic clock in seconds: the local clock for a live engine, and the engine's clock
+for a recording. Messages carry timestamps from the engine's machine. Live messages are shifted by
+the smallest delay seen for any batch, so that nothing is shown later than necessary.
 
-Everything is bounded; what is forgotten is counted. A window asks for what surrounds a moment and
-draws it, so pausing, scrubbing and playing slowly cost nothing more than following.
+All storage is bounded, and dropped items are counted. The window queries the data around one
+moment, so pausing, scrubbing and slow playback cost no more than following live.
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -19,42 +19,42 @@ from engine.stream.state import ScreenState, TimelineEntry
 from engine.vocabulary import TraceEvent
 
 MAX_MOMENTS = 24_000
-"""Twenty minutes of a live engine at 20 a second; states share every row that did not change."""
+"""Number of states kept: 20 minutes at 20 per second. States share their unchanged rows."""
 MAX_MESSAGES = 250_000
-"""More than the engine's trace keeps (200,000), so that a recording fits whole."""
+"""Number of messages kept. It exceeds the engine's trace size (200,000), so a recording fits."""
 MAX_MARKS = 4_096
 LONGEST_FLIGHT_S = 10.0
-"""A message that says it was under way for longer has a clock that cannot be believed."""
+"""Maximum plausible message latency. A longer one means that the sender's clock is unreliable."""
 _SPARE = 64
-"""The oldest leave in pieces of a 64th: moving a list at every message would cost more."""
+"""The oldest entries are evicted 1/64 of the capacity at a time, to avoid frequent list shifts."""
 
 
 class Moment(msgspec.Struct, frozen=True, gc=False):
-    """A state, and when it came."""
+    """A state and the time at which it was received."""
 
     t_s: float
     state: ScreenState
 
 
 class Sent(msgspec.Struct, frozen=True, gc=False):
-    """One consensus message as its receiver saw it, on the timeline's axis."""
+    """One consensus message as recorded by its receiver, with times on the timeline's axis."""
 
     received_s: float
-    """When it arrived, or was refused."""
+    """Time at which the message was received or rejected."""
     number: int
-    """Counts messages from 1 in the order in which they became known: a name for picking."""
+    """Serial number, from 1 in order of arrival at the window. Used as the message's ID for picking."""
     sent_s: float
-    """When it left; equal to ``received_s`` where the sender said nothing that can be believed."""
+    """Time at which the message was sent, or ``received_s`` if that is missing or implausible."""
     event: TraceEvent
 
     @property
     def refused(self) -> str:
-        """Why the receiver did not take it; empty when it did."""
+        """The reason why the receiver rejected the message, or an empty string if it was accepted."""
         return self.event.refused
 
 
 class Mark(msgspec.Struct, frozen=True, gc=False):
-    """One thing that happened in an incident, for the transport and the captions."""
+    """One event of an incident, for the transport bar and the captions."""
 
     t_s: float
     entry: TimelineEntry
@@ -66,11 +66,11 @@ _time = attrgetter("t_s")
 
 
 class Timeline:
-    """The store that the window draws from.
+    """The time-indexed store from which the window draws.
 
     Args:
-        max_moments: states kept.
-        max_messages: messages kept.
+        max_moments: Maximum number of states kept.
+        max_messages: Maximum number of messages kept.
     """
 
     def __init__(self, max_moments: int = MAX_MOMENTS, max_messages: int = MAX_MESSAGES) -> None:
@@ -85,12 +85,12 @@ class Timeline:
         self.moments_forgotten = 0
         self.messages_forgotten = 0
         self.messages_lost = 0
-        """Messages that the engine did not keep for us: the stream says how many."""
+        """Number of messages that the engine reports as dropped before they reached this client."""
 
-    # --- what happens -----------------------------------------------------------------------------
+    # --- input ------------------------------------------------------------------------------------
 
     def show(self, t_s: float, state: ScreenState) -> None:
-        """Keep ``state``, which became known at ``t_s``; one before the newest is not taken."""
+        """Store ``state``, received at ``t_s``. A state older than the newest one is ignored."""
         if self._moments and t_s < self._moments[-1].t_s:
             return
         self._mark(t_s, state)
@@ -101,11 +101,11 @@ class Timeline:
             self.moments_forgotten += spare
 
     def hear(self, events: Sequence[TraceEvent], now_s: float | None = None) -> Sequence[Sent]:
-        """Keep messages; they come back as they were kept, in the order of ``events``.
+        """Store trace messages and return them with their timeline times, in the order of ``events``.
 
         Args:
-            events: as the trace has them.
-            now_s: when this batch of them arrived, live; none where their stamps are the axis.
+            events: The trace events.
+            now_s: The arrival time of a live batch, or None to use the events' timestamps as they are.
         """
         if not events:
             return ()
@@ -124,11 +124,11 @@ class Timeline:
         return kept
 
     def lose(self, count: int) -> None:
-        """Count messages that will never come."""
+        """Add ``count`` to the number of lost messages."""
         self.messages_lost += count
 
     def begin_anew(self) -> None:
-        """Another engine speaks from now on: its clock may be another one."""
+        """Reset the clock offset, because a different engine process may use a different clock."""
         self._delay_s = None
 
     def _keep(self, event: TraceEvent, delay_s: float) -> Sent:
@@ -159,48 +159,47 @@ class Timeline:
             oldest = self._marks.pop(0)
             self._marked.discard((oldest.incident, oldest.entry))
 
-    # --- what is asked ----------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def first_s(self) -> float:
-        """The earliest moment that can be shown; 0 while there is none."""
+        """Time of the earliest stored state, or 0 if there is none."""
         return self._moments[0].t_s if self._moments else 0.0
 
     @property
     def last_s(self) -> float:
-        """The newest moment; 0 while there is none."""
+        """Time of the newest stored state, or 0 if there is none."""
         return self._moments[-1].t_s if self._moments else 0.0
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing can be shown yet."""
+        """Whether no state is stored yet."""
         return not self._moments
 
     @property
     def counted(self) -> int:
-        """Messages that have ever been kept."""
+        """Total number of messages ever stored."""
         return self._numbered
 
     def states_around(self, t_s: float) -> tuple[Moment, ...]:
-        """What was known about ``t_s``: the two newest moments up to it, then the first after it.
+        """Return the two newest states up to ``t_s`` and the first one after it, in time order.
 
-        In order of time; the first moment of all stands for the time before it. Empty while
-        nothing is known.
+        For a time before the first state, the result is that first state. It is empty if no state is stored.
         """
         after = bisect_right(self._moments, t_s, key=_time)
         return tuple(self._moments[max(0, after - 2) : after + 1])
 
     def state_at(self, t_s: float) -> ScreenState:
-        """The state that was known at ``t_s``; the first one before that, an empty one before all."""
+        """Return the state at ``t_s``: the first state for earlier times, or an empty one if there is none."""
         after = bisect_right(self._moments, t_s, key=_time)
         if not self._moments:
             return ScreenState()
         return self._moments[max(0, after - 1)].state
 
     def messages(self, from_s: float, to_s: float) -> Sequence[Sent]:
-        """The messages that were under way at any time in the span, in the order of arrival.
+        """Return the messages that were in flight at any time in the range, in order of arrival.
 
-        A message is under way from ``sent_s`` to ``received_s``, both included.
+        A message is in flight from ``sent_s`` to ``received_s``, inclusive.
         """
         messages = self._messages
         first = bisect_left(messages, (from_s, 0), key=_received)
@@ -208,6 +207,6 @@ class Timeline:
         return [sent for sent in messages[first:beyond] if sent.sent_s <= to_s]
 
     def marks(self, from_s: float = float("-inf"), to_s: float = float("inf")) -> Sequence[Mark]:
-        """What happened in incidents within the span, both ends included, in order of time."""
+        """Return the incident events in the inclusive time range, in time order."""
         first = bisect_left(self._marks, from_s, key=_time)
         return self._marks[first : bisect_right(self._marks, to_s, key=_time)]

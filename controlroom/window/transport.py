@@ -1,7 +1,7 @@
-"""Where on the timeline the viewer is: following live, playing, or paused (pure).
+"""Playback control for the window: follow live, play or pause. No I/O.
 
-A position is a function of the clock and of what was last asked, so nothing drifts: no step is
-ever added up.
+The position is computed from the clock and the last user command instead of being accumulated, so
+it does not drift.
 """
 
 from enum import StrEnum
@@ -11,17 +11,17 @@ import msgspec
 from controlroom.window.timeline import Timeline
 
 BEHIND_S = 0.075
-"""A live window shows what was 75 ms ago: one and a half ticks, so there is always a next one."""
+"""Delay of the live view: 75 ms, or 1.5 update intervals, so that a next state is always available."""
 SPEEDS = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0)
 QUIET_S = 3.0
-"""A stretch of a recording in which so long nothing happens is worth skipping."""
+"""Minimum time without events for a stretch of a recording to be skipped."""
 LEAD_S = 1.0
-"""How long before the next thing that happens a skip ends."""
+"""How long before the next event a skip ends."""
 _HAIR_S = 1e-6
 
 
 class Mode(StrEnum):
-    """How the position moves."""
+    """The playback mode."""
 
     FOLLOWING = "following"
     PLAYING = "playing"
@@ -29,7 +29,7 @@ class Mode(StrEnum):
 
 
 class Shown(msgspec.Struct, frozen=True):
-    """What the transport bar says."""
+    """The playback status that the transport bar displays."""
 
     mode: Mode
     speed: float
@@ -38,11 +38,11 @@ class Shown(msgspec.Struct, frozen=True):
 
 
 class Transport:
-    """Three states, a speed and a position.
+    """Controller of the playback mode, speed and position.
 
     Args:
-        timeline: what can be shown.
-        live: whether it grows by itself; a recording is played instead of followed.
+        timeline: The data to play.
+        live: Whether the timeline is live and can be followed. A recording can only be played.
     """
 
     def __init__(self, timeline: Timeline, *, live: bool) -> None:
@@ -52,11 +52,11 @@ class Transport:
         self.speed = 1.0
         self.skip_quiet = not live
         self._from_s = 0.0
-        """Position at ``_since_s``, for playing and for paused."""
+        """The position at the time ``_since_s``, while playing or paused."""
         self._since_s: float | None = None
 
     def position(self, now_s: float) -> float:
-        """The time to show at ``now_s``, both on the timeline's axis where it is live."""
+        """Return the timeline position to display at ``now_s``. When live, both use the same clock."""
         if self.mode is Mode.FOLLOWING:
             return now_s - BEHIND_S
         if self._since_s is None:
@@ -84,29 +84,29 @@ class Transport:
             return end_s
         return t_s
 
-    # --- what the viewer does -----------------------------------------------------------------------
+    # --- user commands ----------------------------------------------------------------------------
 
     def pause(self, now_s: float) -> None:
-        """Hold what is shown."""
+        """Pause at the current position."""
         self._set(self.position(now_s), now_s)
         self.mode = Mode.PAUSED
 
     def play(self, now_s: float) -> None:
-        """Go on from here; from the beginning, where a recording has ended."""
+        """Play from the current position, or from the beginning if a recording has ended."""
         t_s = self.position(now_s)
         ended = not self._live and t_s >= self._timeline.last_s - _HAIR_S
         self._set(self._timeline.first_s if ended else t_s, now_s)
         self.mode = Mode.PLAYING
 
     def toggle(self, now_s: float) -> None:
-        """Pause what moves, play what is paused."""
+        """Switch between playing and paused."""
         if self.mode is Mode.PAUSED:
             self.play(now_s)
         else:
             self.pause(now_s)
 
     def follow(self, now_s: float) -> None:
-        """Show what happens now; a recording goes to its end."""
+        """Follow the live engine, or jump to the end of a recording."""
         if self._live:
             self.mode = Mode.FOLLOWING
         else:
@@ -114,14 +114,14 @@ class Transport:
             self.mode = Mode.PAUSED
 
     def scrub(self, t_s: float, now_s: float) -> None:
-        """Go to ``t_s``; what was playing goes on from there, what followed is paused there."""
+        """Seek to ``t_s``. Playback continues from there; following live switches to paused."""
         within_s = min(max(t_s, self._timeline.first_s), self._timeline.last_s)
         self._set(within_s, now_s)
         if self.mode is Mode.FOLLOWING:
             self.mode = Mode.PAUSED
 
     def faster(self, by: int, now_s: float) -> None:
-        """Play at a speed ``by`` steps faster (negative: slower); what followed plays from here."""
+        """Change the speed by ``by`` steps (negative is slower). Slowing below 1× stops following live."""
         t_s = self.position(now_s)
         nearest = min(range(len(SPEEDS)), key=lambda place: abs(SPEEDS[place] - self.speed))
         self.speed = SPEEDS[min(max(nearest + by, 0), len(SPEEDS) - 1)]
@@ -130,7 +130,7 @@ class Transport:
             self.mode = Mode.PLAYING
 
     def pace(self, speed: float, now_s: float) -> None:
-        """Go on from here at ``speed``, whatever it was; what followed plays where that is slower."""
+        """Set the playback speed to ``speed``. Slowing below 1× stops following live."""
         if speed != self.speed:
             self._set(self.position(now_s), now_s)
             self.speed = speed
@@ -138,7 +138,7 @@ class Transport:
             self.mode = Mode.PLAYING
 
     def step(self, by: int, now_s: float) -> None:
-        """Pause at the next thing that happened, or at the one before (negative)."""
+        """Pause at the next event, or at the previous one if ``by`` is negative."""
         t_s = self.position(now_s)
         self.mode = Mode.PAUSED
         times = sorted({mark.t_s for mark in self._timeline.marks()})
@@ -150,15 +150,15 @@ class Transport:
             t_s = earlier[max(by, -len(earlier))] if earlier else self._timeline.first_s
         self._set(t_s, now_s)
 
-    # --- what is asked ------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def shown(self, now_s: float) -> Shown:
-        """What the transport bar says."""
+        """Return the playback status for the transport bar."""
         t_s = self.position(now_s)
         return Shown(self.mode, self.speed, t_s, self.skip_quiet)
 
     def next_thing_s(self, t_s: float) -> float | None:
-        """When the next thing happens after ``t_s``; none where nothing does any more."""
+        """Return the time of the first event after ``t_s``, or None if there is none."""
         ahead = self._timeline.marks(t_s + _HAIR_S)
         return ahead[0].t_s if ahead else None
 

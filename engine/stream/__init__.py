@@ -1,1 +1,1 @@
-"""How the state of the engine travels to screens, and commands back."""
+"""The stream protocol, which carries the engine's state to UI clients and their commands back."""

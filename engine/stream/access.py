@@ -1,8 +1,9 @@
-"""Who may connect and what for: tokens with a scope and an end, names and origins (pure).
+"""Access control for the stream: scoped and expiring tokens, host names and origins. No I/O.
 
-The token in the run's file is its owner's and opens everything. From it, tokens for others can be
-signed that allow less and expire: ``v1.CLAIMS.MAC``, both base64url, the MAC an HMAC-SHA256 under a
-key that is derived from the file's token. A new file makes all of them void.
+The root token in the data directory belongs to the instance's owner and grants full access. It can
+sign tokens for other users that have a narrower scope and expire. Their format is
+``v1.CLAIMS.MAC``, with both parts in base64url. The MAC is an HMAC-SHA256 with a key derived from
+the root token, so replacing the root token invalidates all of them.
 """
 
 import base64
@@ -19,48 +20,48 @@ from engine.codec import Malformed
 
 MAX_TOKEN = 512
 MAX_NAME = 64
-"""Characters of the name of whose a token is."""
+"""Maximum length in characters of a token holder's name."""
 BEARER = "bearer."
-"""Begins the subprotocol by which a browser shows its token: it cannot set headers."""
+"""Prefix of the WebSocket subprotocol that carries a token, for browsers, which cannot set headers."""
 
 
 class Scope(IntEnum):
-    """What a token allows; each includes those below it."""
+    """The access level of a token. Each level includes the lower ones."""
 
     GUEST = 0
-    """To put a key of his own in the place of a one-time key, and nothing else."""
+    """May only replace a one-time key with the holder's own key."""
     VIEWER = 1
-    """To look."""
+    """May read the stream."""
     OPERATOR = 2
-    """To send commands; what they may do, the signature inside them says."""
+    """May send commands. Each command is authorized separately by its signature."""
     ADMIN = 3
-    """Allows what OPERATOR does; kept for what shall not be everybody's who commands."""
+    """Currently the same as ``OPERATOR``. Reserved for actions that not every operator should have."""
 
 
 class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a token gives its bearer."""
+    """The claims of a token: its scope, holder, expiry time and ID."""
 
     scope: Scope
     name: str = ""
-    """Whose it is, for the record."""
+    """The holder's name, for the audit record."""
     expires_ms: int = 0
-    """Unix milliseconds; 0 for never."""
+    """Expiry time in Unix milliseconds, or 0 if the token never expires."""
     id: str = ""
-    """Names this one token, so that it can be revoked."""
+    """Unique ID of the token, by which it can be revoked."""
 
 
 class Listen(msgspec.Struct, frozen=True):
-    """Where the engine listens, and to whom it answers."""
+    """The engine's listen address and TLS files, and the allowed host names and origins."""
 
     host: str = "127.0.0.1"
     port: int = 0
     certificate: Path | None = None
-    """PEM file of the certificate chain; with it and ``key``, TLS and nothing else."""
+    """PEM file with the certificate chain. If it and ``key`` are set, only TLS is served."""
     key: Path | None = None
     names: tuple[str, ...] = ()
-    """Host names that clients may use beside the loopback ones: any other is DNS rebinding."""
+    """Host names that clients may use besides loopback names. Others are rejected as DNS rebinding."""
     origins: tuple[str, ...] = ()
-    """Origins of web pages that may connect; none without naming it. Native clients send none."""
+    """Origins of the web pages that may connect (none by default). Native clients send no origin."""
 
     @property
     def tls(self) -> bool:
@@ -68,10 +69,10 @@ class Listen(msgspec.Struct, frozen=True):
         return self.certificate is not None
 
     def check(self) -> None:
-        """Refuse what would show the token to a network.
+        """Reject a configuration that would expose tokens on the network.
 
         Raises:
-            Malformed: not a loopback address and no TLS, or half of what TLS needs.
+            Malformed: A non-loopback address has no TLS, or only one of certificate and key is set.
         """
         if (self.certificate is None) != (self.key is None):
             raise Malformed("TLS needs both a certificate and its key")
@@ -82,13 +83,13 @@ class Listen(msgspec.Struct, frozen=True):
             )
 
     def answers_to(self, host: str) -> bool:
-        """Whether ``host``, as a client's ``Host`` header has it, is a name of ours."""
+        """Check whether ``host``, the value of a client's ``Host`` header, is an allowed name."""
         name = host.rpartition(":")[0] if host.rpartition(":")[2].isdigit() else host
         return name.strip("[]") in (*self.names, self.host) or is_loopback(name.strip("[]"))
 
 
 def is_loopback(host: str) -> bool:
-    """Whether ``host`` is this machine and no network lies between."""
+    """Check whether ``host`` is a loopback address or ``localhost``."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
@@ -96,13 +97,13 @@ def is_loopback(host: str) -> bool:
 
 
 def sign(root: str, grant: Grant) -> str:
-    """A token for ``grant``, made by whoever holds the ``root`` token."""
+    """Return a token for ``grant``, signed with the ``root`` token."""
     claims = msgspec.json.encode(grant)
     return f"v1.{_b64(claims)}.{_b64(_mac(root, claims))}"
 
 
 def check(root: str, shown: str, now_ms: int) -> Grant | None:
-    """What the token ``shown`` gives now; nothing where it is wrong or over."""
+    """Verify the token ``shown`` and return its grant, or None if it is invalid or expired."""
     if hmac.compare_digest(shown.encode(errors="replace"), root.encode()):
         return Grant(Scope.ADMIN)
     if len(shown) > MAX_TOKEN or shown.count(".") != 2:
@@ -122,7 +123,7 @@ def check(root: str, shown: str, now_ms: int) -> Grant | None:
 
 
 def shown_token(authorization: list[str], offered: list[str]) -> str | None:
-    """The one token that a handshake shows: in a header, or among the subprotocols."""
+    """Return the token from a handshake's header or subprotocols, or None unless there is exactly one."""
     shown = [
         value.partition(" ")[2].strip()
         for value in authorization

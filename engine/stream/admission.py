@@ -1,4 +1,7 @@
-"""Who gets in: decided before the upgrade, by name, origin, token and number; and the plain pages."""
+"""Admission of stream clients before the WebSocket upgrade, and the plain HTTP endpoints.
+
+Clients are checked by host name, origin, token and the number of open connections.
+"""
 
 import asyncio
 import resource
@@ -20,18 +23,18 @@ from engine.stream.own_keys import CountsNot, Keyed, admitted, is_signed, key_of
 from engine.stream.peer import Peer
 
 SPARE_DESCRIPTORS = 64
-"""Left to the rest of the process when every other one is a screen."""
+"""Number of file descriptors reserved for the rest of the process, which clients cannot use up."""
 STALE_S = 5.0
-"""An engine that has published nothing for so long is not well."""
+"""Time without a published state after which ``/healthz`` reports the engine as unhealthy."""
 
 REVOKED_S = 0.5
-"""How soon a token that was taken back is noticed."""
+"""Interval between checks for revoked tokens and keys."""
 UNAUTHORISED = 4401
-"""Closes a connection whose token has lost its force (an application's code, RFC 6455, 7.4.2)."""
+"""WebSocket close code for a revoked token or key (an application code, RFC 6455, 7.4.2)."""
 
 
 class Admission:
-    """Admits clients, and answers ``/healthz`` and ``/metrics``."""
+    """Gatekeeper that admits clients and serves ``/healthz`` and ``/metrics``."""
 
     def __init__(
         self,
@@ -48,47 +51,47 @@ class Admission:
         self._constitution = constitution
         self._verifier = Ed25519Verifier()
         self.listen = listen
-        """Where others are let in may change while the engine runs."""
+        """The listen configuration, which may change while the engine runs."""
         self._counters = counters
         self._metrics = metrics
-        # Two readers, for each hears only once that the file has changed.
+        # Two readers, because each one reports a change of the file only once.
         self._revocations = Revocations(revoked)
         self._dismissals = Revocations(revoked)
         self._limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1] - SPARE_DESCRIPTORS
         self._open: set[Peer] = set()
         self._strangers: set[Peer] = set()
-        """Of those, who comes from another machine and is not admitted yet."""
+        """The open connections from other machines that have not been admitted yet."""
         self._left = asyncio.Event()
         self.published_s = time.monotonic()
-        """When the engine last published something."""
+        """Monotonic time at which the engine last published a state."""
 
     @property
     def open(self) -> int:
-        """Connections that are open, admitted or not."""
+        """Number of open connections, whether admitted or not."""
         return len(self._open)
 
     def opened(self, peer: Peer) -> None:
-        """A connection has come up."""
+        """Register a new connection, and abort it if a connection limit is exceeded."""
         self._open.add(peer)
         if peer.tls is not None:
             self._strangers.add(peer)
-        # A network full of strangers leaves room for screens of this machine.
+        # Unauthenticated remote clients get only half of the limit, to leave room for local ones.
         if len(self._open) > self._limit or len(self._strangers) > self._limit // 2:
             self._counters.refused += 1
             peer.transport.abort()
 
     def entered(self, peer: Peer) -> None:
-        """It was admitted."""
+        """Mark a connection as admitted."""
         self._strangers.discard(peer)
 
     def closed(self, peer: Peer) -> None:
-        """A connection has gone."""
+        """Unregister a closed connection."""
         self._open.discard(peer)
         self._strangers.discard(peer)
         self._left.set()
 
     async def dismiss_revoked(self) -> None:
-        """Close the connections of tokens that are revoked, and of keys that count no more; until cancelled."""
+        """Periodically close the connections with a revoked token or key, until the task is cancelled."""
         while True:
             await asyncio.sleep(REVOKED_S)
             for peer in [it for it in self._open if self._is_dismissed(it.grant)]:
@@ -99,28 +102,29 @@ class Admission:
                         peer.close(UNAUTHORISED, "the token was revoked")
 
     def _is_dismissed(self, grant: Grant) -> bool:
-        """Whether ``grant`` was a key's that the log has taken back, or put another in the place of."""
+        """Check whether ``grant`` is based on an operator key that has since been revoked or replaced."""
         if not isinstance(grant, Keyed) or self._constitution is None:
             return False
         known, _ = key_of(grant.name, self._constitution(), self._awaited)
         return known != grant.public_key
 
     def close_all(self, code: int, reason: str) -> None:
-        """Say goodbye to everybody; who has not even been admitted is cut off."""
+        """Close all connections. Connections that have not been admitted yet are aborted."""
         for peer in self._open:
             peer.close(code, reason)
 
     async def empty(self) -> None:
-        """Wait until everybody has gone."""
+        """Wait until all connections are closed."""
         while self._open:
             self._left.clear()
             await self._left.wait()
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
-        """Only who names us rightly, comes from where he may, and knows a token gets any further."""
+        """Check a request's host name, origin and token, and return its grant or an HTTP response."""
         headers = request.headers
         hosts = headers.get_all("Host")
-        # No web page can sign for a person, by whichever name it has found us.
+        # A web page cannot sign with an operator's key, so signed requests skip the DNS rebinding
+        # check.
         signed = is_signed(self._shown(request) or "")
         if not signed and (len(hosts) != 1 or not self.listen.answers_to(hosts[0])):
             return self._refuse(protocol, "this engine does not answer to that host name\n")
@@ -149,10 +153,11 @@ class Admission:
         return protocol.reject(403, why)
 
     def _grant(self, request: Request) -> Grant | None:
-        """What the caller may do; None for a wrong token.
+        """Return the client's grant, or None if its token is missing, invalid or revoked.
 
         Raises:
-            Malformed: he has signed for himself, and may not come in; says why.
+            Malformed: The client signed with an operator key that is not admitted. The message
+                gives the reason.
         """
         shown = self._shown(request)
         if shown is None:

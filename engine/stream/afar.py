@@ -1,4 +1,4 @@
-"""An engine on another machine, as the place that a person looks at and commands, by a key of his own."""
+"""Client access to an engine on another machine, authenticated with the operator's own key."""
 
 import asyncio
 import random
@@ -22,17 +22,17 @@ from engine.stream.wire import JSON, Command, Hello, Reply, decode_from_server, 
 __all__ = ["Afar", "NotAdmitted", "afar_named"]
 
 _OBEYED = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")
-"""What a terminal would obey: an engine elsewhere may be anybody's."""
+"""Terminal control characters. They are removed from replies, because a remote engine is untrusted."""
 ANSWER_S = 15.0
-"""An engine may ask its actuator first, which takes up to five seconds."""
+"""Timeout for a reply. The engine may first query its actuator, which takes up to five seconds."""
 
 
 class NotAdmitted(NotFound):
-    """The engine is there, and this key counts for nothing."""
+    """The engine is reachable but does not accept this key."""
 
 
 class Afar:
-    """What ``engine.stream.runs.Place`` is for a run of this machine."""
+    """An engine on another machine. The local counterpart is ``engine.stream.runs.Place``."""
 
     def __init__(
         self,
@@ -41,22 +41,23 @@ class Afar:
         clock: Clock | None = None,
         look: Callable[[], tuple[Known, Signer]] | None = None,
     ) -> None:
-        """Reach the engine that is ``known``; ``signer`` is the person's own key there.
+        """Set up access to the engine ``known`` with the operator's key ``signer``.
 
-        ``look`` says before each connection what both are now: he may have accepted anew meanwhile.
+        If given, ``look`` reloads both before each connection, because the operator may have
+        accepted a new invitation in the meantime.
         """
         self.known = known
         self.signer = signer
         self._look = look
         self._clock = clock or SystemClock()
         self.epoch: int | None = None
-        """The cluster's, as the engine said last: what is signed for another one has no effect."""
+        """The cluster's epoch, as last reported by the engine. Commands signed for another have no effect."""
 
     def target(self) -> Target:
-        """Where to connect now, signed anew each time.
+        """Return the engine's address and a newly signed token.
 
         Raises:
-            NotFound: his key for it is gone, or cannot be used.
+            NotFound: The operator's key for this engine is missing or unusable.
         """
         if self._look is not None:
             self.known, self.signer = self._look()
@@ -65,7 +66,7 @@ class Afar:
         return Target(known.url, token, pinned=known.certificate)
 
     def operator(self) -> Operator:
-        """Who gives commands from here."""
+        """Return the operator identity that signs commands for this engine."""
         return Operator(self.known.person, _Newest(self), self.known.cluster, self._epoch_now)
 
     def _epoch_now(self) -> int:
@@ -74,7 +75,7 @@ class Afar:
         return self.epoch
 
     def link(self, on_event: Callable[[LinkEvent], None], wish: Wish | None = None) -> Link:
-        """What tells ``on_event`` everything that happens there."""
+        """Create a reconnecting client that passes this engine's events to ``on_event``."""
 
         def take(event: LinkEvent) -> None:
             if isinstance(event, Received) and (swarm := event.snapshot.state.swarm) is not None:
@@ -84,11 +85,11 @@ class Afar:
         return Link(self.target, take, self._clock, random.Random(), wish)
 
     async def say(self, make: Callable[[], Command], within_s: float = ANSWER_S) -> Reply:
-        """Send the one command that ``make`` signs, and return what is answered.
+        """Connect, send the command that ``make`` returns, and return the engine's reply.
 
         Raises:
-            NotAdmitted: this key does not open it; the message says why.
-            NotFound: the engine does not answer.
+            NotAdmitted: The engine rejected the key. The message gives the reason.
+            NotFound: The engine is unreachable or did not reply.
         """
         try:
             async with asyncio.timeout(within_s), connected(self.target(), JSON) as connection:
@@ -114,7 +115,7 @@ class Afar:
 
 
 class _Newest:
-    """Signs with the key that somebody has now, for a screen that was open before he had it."""
+    """Signer that always uses the operator's current key, even if it changed after the UI started."""
 
     def __init__(self, afar: Afar) -> None:
         self._afar = afar
@@ -130,16 +131,17 @@ class _Newest:
 def afar_named(
     connect: str, *, is_here: bool = False, engines: Engines | None = None
 ) -> Afar | None:
-    """The remembered engine that ``connect`` means; None where a run of this machine is meant.
+    """Return the saved remote engine that ``connect`` selects, or None for a local instance.
 
     Args:
-        connect: its name or its address, or both as in ``prod@ws://127.0.0.1:8700``, where another way
-            leads there now. Empty: the newest one, unless a run is alive here.
-        is_here: whether a run of this machine was named, or a token for an address.
-        engines: those that are remembered.
+        connect: The engine's name or address, or both (``prod@ws://127.0.0.1:8700``) to override
+            the saved address. If empty, the newest saved engine is used, unless a local instance is
+            running.
+        is_here: Whether the user selected a local instance or supplied a token for an address.
+        engines: The saved engines.
 
     Raises:
-        NotFound: no engine is called so, or its key cannot be used.
+        NotFound: No saved engine has this name, or its key is unusable.
     """
     if is_here:
         return None

@@ -1,11 +1,11 @@
-"""The binary form of what the server says: a header of 24 bytes, and columns in MessagePack (pure).
+"""The binary encoding of server messages: a 24-byte header and MessagePack columns. No I/O.
 
-A state travels as what changed: of a row only the columns that differ, and a bit mask that names
-them; of a list, how many of its oldest elements left and what came after. A snapshot is the change
-from nothing, so there is one encoding and one decoder. A row is named by its place among the keys of
-its table in the state that the change stands on, sorted by their UTF-8 bytes: both sides know it.
+A state is sent as a delta. For a row, the delta has a bit mask and the values of the changed
+columns. For a list, it has the number of dropped old elements and the appended ones. A snapshot is
+a delta from the empty state, so there is only one encoder and one decoder. A row is identified by
+its index among its table's keys in the base state, sorted by UTF-8 bytes, which both sides know.
 
-Law: ``apply(old, decode_changes(old, encode_changes(old, new))) == new``.
+Invariant: ``apply(old, decode_changes(old, encode_changes(old, new))) == new``.
 """
 
 import struct
@@ -26,17 +26,17 @@ from engine.stream.wire import BINARY, Changes, LedgerGrowth, TimelineGrowth
 T = TypeVar("T", bound=Row)
 
 HEADER = struct.Struct("<BBHIIIQ")
-"""kind, version, flags, epoch, seq, base, monotonic nanoseconds of the engine; little-endian."""
+"""Little-endian layout: kind, version, flags, epoch, seq, base and the engine's monotonic time in ns."""
 VERSION = 1
 GAP = 1
-"""Flag of a snapshot: states were left out before it; ``base`` says how many."""
+"""Snapshot flag: states were skipped before this one, and ``base`` holds their number."""
 KEYFRAME = 2
-"""Flag: it stands on nothing."""
+"""Flag of a frame that does not depend on an earlier state."""
 EMPTY = ScreenState()
 
 
 class Kind(IntEnum):
-    """What a binary frame holds."""
+    """The type of message in a binary frame."""
 
     SNAPSHOT = 1
     DELTA = 2
@@ -64,15 +64,15 @@ _decoder = msgspec.msgpack.Decoder(dict[int, msgspec.Raw])
 
 
 def pack_header(kind: Kind, epoch: int, seq: int, base: int, t_ns: int, flags: int = 0) -> bytes:
-    """The header of one frame."""
+    """Encode the header of a binary frame."""
     return HEADER.pack(kind, VERSION, flags, epoch, seq, base, t_ns)
 
 
 def unpack_header(frame: bytes) -> Header:
-    """The header of ``frame``.
+    """Decode the header of ``frame``.
 
     Raises:
-        Malformed: too short, or of another version.
+        Malformed: The frame is too short or has an unsupported version.
     """
     if len(frame) < HEADER.size:
         raise Malformed(f"a binary frame of {len(frame)} bytes has no header of {HEADER.size}")
@@ -86,7 +86,7 @@ def unpack_header(frame: bytes) -> Header:
 
 
 def encode_changes(old: ScreenState, new: ScreenState) -> bytes:
-    """What must change in ``old`` to make it ``new``; a whole state where ``old`` is ``EMPTY``."""
+    """Encode the delta from ``old`` to ``new``. If ``old`` is ``EMPTY``, this is a full snapshot."""
     body: dict[int, object] = {Section.AT_MS: new.at_ms}
     later: list[tuple[int, str | int, str, object]] = []
     for section in SINGLES:
@@ -120,7 +120,7 @@ def _part(state: ScreenState, section: Section) -> Any:  # noqa: ANN401 -- as ma
 
 
 def _patch(before: Row | None, after: Row) -> list[object]:
-    """Mask and values of the columns of ``after`` that are not as in ``before``."""
+    """Return the bit mask and the values of the columns in which ``after`` differs from ``before``."""
     mask = 0
     patch: list[object] = [0]
     for place, name in enumerate(first_names(type(after))):
@@ -137,7 +137,7 @@ def _patch(before: Row | None, after: Row) -> list[object]:
 def _table(
     old: Mapping[str, Row], new: Mapping[str, Row]
 ) -> tuple[list[int], list[list[object]], list[list[object]]]:
-    """Places of the rows that are gone, the changed rows, and the new ones."""
+    """Return a table's delta: the indexes of removed rows, patches of changed rows, and new rows."""
     if old is new:
         return [], [], []
     gone: list[int] = []
@@ -173,10 +173,10 @@ def _places(table: Mapping[str, Row]) -> list[str]:
 
 
 def decode_changes(old: ScreenState, payload: bytes | memoryview) -> Changes:
-    """The changes in ``payload``, which stand on ``old``.
+    """Decode the delta in ``payload`` against the base state ``old``.
 
     Raises:
-        Malformed: not what ``encode_changes`` makes, or it does not fit ``old``.
+        Malformed: The payload is not valid output of ``encode_changes`` or does not match ``old``.
     """
     try:
         with uncollected():
@@ -188,7 +188,8 @@ def decode_changes(old: ScreenState, payload: bytes | memoryview) -> Changes:
 def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> Changes:
     if Section.AT_MS not in body:
         raise ValueError("it has no time")
-    # The one place where sections lose their types: each was converted to its own just before.
+    # The values are untyped here, but each one is decoded to its section's type before it is
+    # stored.
     found: dict[str, Any] = {}
     for section in Section:
         raw = body.get(section)
@@ -216,7 +217,7 @@ def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> Changes:
 
 
 def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
-    """Set the later columns of the rows that were found; sections that are not known are passed over."""
+    """Apply the extension columns to the decoded rows. Unknown sections are ignored."""
     said: dict[tuple[int, str | int], list[tuple[str, Any]]] = {}
     for section, key, *column in msgspec.msgpack.decode(
         raw, type=list[tuple[int, str | int, str, Any]]
@@ -242,7 +243,7 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
 
 
 def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
-    """``before`` with the columns changed that ``patch`` names."""
+    """Return ``before`` with the column values in ``patch`` applied."""
     names = first_names(kind)
     mask = patch[0] if patch else None
     if type(mask) is not int or not 0 <= mask < 1 << len(names):
@@ -266,7 +267,7 @@ def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
 def _rows(
     old: Mapping[str, T], raw: msgspec.Raw, kind: type[T]
 ) -> tuple[tuple[str, ...], dict[str, T]]:
-    """Keys of the rows that are gone, and the rows that changed or are new."""
+    """Decode a table's delta into the keys of the removed rows, and the changed or new rows."""
     gone, changed, fresh = msgspec.msgpack.decode(
         raw, type=tuple[list[_Place], list[list[Any]], list[list[Any]]]
     )
@@ -289,5 +290,5 @@ def _appended(raw: msgspec.Raw, kind: type[T]) -> tuple[int, tuple[T, ...]]:
 
 
 def row_of(values: list[Any], kind: type[T]) -> T:
-    """A whole row from all its first columns."""
+    """Build a row of type ``kind`` from the values of all its base columns."""
     return msgspec.convert(dict(zip(first_names(kind), values, strict=True)), kind)

@@ -1,4 +1,4 @@
-"""Certificates that an engine makes for itself: whoever connects knows its fingerprint, and needs nobody to vouch."""
+"""Self-signed TLS certificates for the engine. Clients pin them by fingerprint and need no CA."""
 
 import datetime
 import hashlib
@@ -16,21 +16,24 @@ from engine.files import PRIVATE, replace_file
 
 HOUR = datetime.timedelta(hours=1)
 LASTS = datetime.timedelta(days=20 * 365)
-"""It is pinned, not renewed: whoever has the key can take the engine's place, however new the certificate."""
+"""Validity period of the engine's certificate, which is pinned instead of renewed.
+
+Renewal would add no security, because anyone who has the key can impersonate the engine.
+"""
 MAX_BYTES = 1 << 20
-"""Of a file with a chain of certificates."""
+"""Maximum size of a certificate chain file."""
 _END = "-----END CERTIFICATE-----"
 
 
 def make_certificate(folder: Path) -> tuple[Path, Path]:
-    """Files of a certificate for 127.0.0.1 that vouches for itself for an hour, and of its key."""
+    """Create a self-signed one-hour certificate for 127.0.0.1, and return its path and its key's."""
     return _made(folder / "cert.pem", folder / "key.pem", HOUR)
 
 
 def own_certificate(
     folder: Path, name: str = "stream", host: str = "127.0.0.1"
 ) -> tuple[Path, Path]:
-    """Files of the engine's own certificate for ``host`` and its key in ``folder``, made at the first use."""
+    """Return the paths of the certificate for ``host`` and its key, creating both on first use."""
     certificate, key = folder / f"{name}.crt", folder / f"{name}.key"
     if certificate.exists() and key.exists():
         return certificate, key
@@ -38,10 +41,10 @@ def own_certificate(
 
 
 def fingerprint_of(pem: str) -> bytes:
-    """The SHA-256 digest of the first certificate in ``pem``, by which others know it again.
+    """Return the SHA-256 fingerprint of the first certificate in ``pem``.
 
     Raises:
-        Malformed: there is none.
+        Malformed: ``pem`` contains no certificate.
     """
     try:
         return hashlib.sha256(ssl.PEM_cert_to_DER_cert(first_in(pem))).digest()
@@ -50,13 +53,13 @@ def fingerprint_of(pem: str) -> bytes:
 
 
 def trusting(pem: str) -> ssl.SSLContext:
-    """What connects to whoever has the certificate ``pem`` and to nobody else.
+    """Return a client TLS context that trusts only the certificate ``pem``.
 
     Raises:
-        ValueError: there is none in it.
+        ValueError: ``pem`` contains no certificate.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # It vouches for itself and for nobody else; which name it has says nothing more.
+    # Only this exact certificate is trusted, so checking its host name would add nothing.
     context.check_hostname = False
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.load_verify_locations(cadata=pem)
@@ -64,16 +67,16 @@ def trusting(pem: str) -> ssl.SSLContext:
 
 
 def first_in(pem: str) -> str:
-    """The first certificate in ``pem``: the server's own, where a chain follows."""
+    """Return the first certificate in ``pem``. In a chain, this is the server's own."""
     own, end, _ = pem.partition(_END)
     return own[own.find("-----BEGIN") :] + end + "\n" if end else pem
 
 
 def read_pem(path: Path) -> str:
-    """The text of a file with certificates.
+    """Read a PEM file with certificates.
 
     Raises:
-        Malformed: it cannot be read.
+        Malformed: The file cannot be read.
     """
     try:
         return text_in(path, MAX_BYTES, "name a PEM file with the engine's certificate")
@@ -100,7 +103,8 @@ def _made(
         .issuer_name(name)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        # Clocks that are behind are told apart from strangers: whoever signs says by how much.
+        # Backdated, so that a client with a slow clock passes TLS and then gets a clock skew error
+        # from the signature check.
         .not_valid_before(now - lasts)
         .not_valid_after(now + lasts)
         .add_extension(

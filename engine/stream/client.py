@@ -1,4 +1,4 @@
-"""One connected screen, as the hub sees it: its connection, its cursor, its pace."""
+"""Server-side state of one connected UI client: its connection, cursor and update rate."""
 
 import os
 import socket
@@ -15,7 +15,10 @@ if TYPE_CHECKING:
     from engine.stream.wire import Ack, Command, Lane, Status
 
 SEND_BUFFER_BYTES = 32768
-"""Left alone, the kernel takes megabytes for a stalled client, and hides for a minute that it is late."""
+"""Size of the socket's send buffer.
+
+By default the kernel buffers megabytes for a stalled client, which hides the stall for a minute.
+"""
 MESSAGES_A_SECOND = 20.0
 MESSAGES_AT_ONCE = 100.0
 COMMANDS_A_SECOND = 5.0
@@ -23,7 +26,7 @@ COMMANDS_AT_ONCE = 20.0
 
 
 class Client:
-    """A screen that was admitted; served once it has said ``Start``."""
+    """An admitted UI client. It receives updates after it has sent ``Start``."""
 
     __slots__ = (
         "ack",
@@ -54,48 +57,49 @@ class Client:
         self.messages = TokenBucket(MESSAGES_A_SECOND, MESSAGES_AT_ONCE, now_s)
         self.commands: TokenBucket | None = None
         self.orders: tuple[Command, ...] = ()
-        """Commands that have not been answered yet."""
+        """The client's commands that have not been answered yet."""
         self.obeying: asyncio.Task[None] | None = None
-        """Answers them."""
+        """The task that executes the client's pending commands."""
         self.status: Status | None = None
-        """What it must be told with its next frame."""
+        """A status message to send with the client's next frame."""
         self.ack: Ack | None = None
         self.skipped = 0
-        """States that it was too slow for since the last one it got."""
+        """Number of states skipped since the last one sent, because the client was too slow."""
         self.quiet = False
-        """Whether nothing was written to it, and nothing befell it, since it was found ``drained``.
+        """Whether the client is still known to be ``drained``, with no write or other event since.
 
-        Its peer says when that ends; while it holds, a frame may go straight to the socket.
+        While this is set, frames can be written directly to the socket. The ``Peer`` clears it.
         """
         transport = peer.transport
         self.pending = transport.get_write_buffer_size
-        """Bytes that wait in this process."""
+        """Function that returns the number of bytes in the transport's write buffer."""
         raw: socket.socket = transport.get_extra_info("socket")
         raw.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
-        # Past TLS, raw bytes would be plaintext inside ciphertext: the end of it.
+        # Disable direct writes under TLS, where raw plaintext would corrupt the encrypted stream.
         self.descriptor = raw.fileno() if peer.tls is None else -1
 
     def may_command(self, now_s: float) -> bool:
-        """Whether one more command may pass; most clients never send any."""
+        """Check the command rate limit. Its bucket is created lazily, as most clients send no commands."""
         if self.commands is None:
             self.commands = TokenBucket(COMMANDS_A_SECOND, COMMANDS_AT_ONCE, now_s)
         return self.commands.take(now_s)
 
     @property
     def drained(self) -> bool:
-        """Whether a whole frame may be written now, behind nothing that waits."""
+        """Whether the connection is open and its write buffer is empty, so a frame can be written."""
         return not self.pending() and self.peer.writable
 
     @property
     def gone(self) -> bool:
-        """Whether it is leaving: nothing is sent to it any more."""
+        """Whether the connection is closing, so that nothing more can be sent."""
         return not self.peer.writable
 
     def write(self, frame: bytes) -> None:
-        """Send ``frame``, made for all, to a client that is ``drained``.
+        """Send the shared ``frame`` to this client, which must be ``drained``.
 
-        Straight to the socket, past two layers; what the socket does not take, the transport
-        keeps: one frame at most, as long as nobody writes to a client that is not drained.
+        The frame is written directly to the socket, bypassing the WebSocket and transport layers.
+        The transport buffers any remainder. That is at most one frame, provided that only drained
+        clients are written to.
         """
         self.quiet = False
         if self.descriptor < 0:

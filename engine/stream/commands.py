@@ -1,4 +1,4 @@
-"""An operator's commands, signed with his own key where he sits: the engine only relays them."""
+"""Operator commands, signed on the client with the operator's key. The engine only relays them."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -40,17 +40,17 @@ from engine.vocabulary import (
 
 
 class Shown(msgspec.Struct, frozen=True):
-    """Exactly what an operator had before his eyes when he decided."""
+    """The incident version and the plan that were displayed when an operator made a decision."""
 
     incident: IncidentKey
     version: int
     plan: str
-    """Hexadecimal digest of the plan; empty where there was none."""
+    """The plan's digest in hexadecimal, or an empty string if there was no plan."""
     not_after_ms: int
 
     @classmethod
     def of(cls, row: IncidentRow) -> "Shown":
-        """What ``row`` shows."""
+        """Capture the incident version and the plan that ``row`` shows."""
         return cls(IncidentKey(row.key), row.version, row.plan_digest, row.not_after_ms)
 
     @property
@@ -60,16 +60,16 @@ class Shown(msgspec.Struct, frozen=True):
 
 
 ACKNOWLEDGED_MS = 3_600_000
-"""So long somebody's word holds that he looks after an incident."""
+"""How long an acknowledgement of an incident stays valid."""
 
 
 class Operator:
-    """Signs in the name of one operator; his commands carry rising numbers that name them for ever."""
+    """Signer of one operator's commands. Each command gets a unique, increasing number."""
 
     def __init__(
         self, name: AuthorId, signer: Signer, cluster: Digest, epoch: int | Callable[[], int]
     ) -> None:
-        """``epoch`` is the one that is signed for, or says which that is now."""
+        """Create the signer. ``epoch`` is the epoch to sign for, or a function that returns it."""
         self.name = name
         self._signer = signer
         self._cluster = cluster
@@ -78,11 +78,11 @@ class Operator:
 
     @classmethod
     def load(cls, key: Path, genesis: Path) -> "Operator":
-        """The operator whose private key lies in the file ``key``.
+        """Load the operator whose private key is in the file ``key``.
 
         Raises:
-            KeyFileError: the key cannot be used, or the cluster's genesis does not know it.
-            Malformed: the genesis cannot be read.
+            KeyFileError: The key is unusable or is not listed in the cluster's genesis.
+            Malformed: The genesis cannot be read.
         """
         signer = Ed25519Signer.load(key)
         constitution = read_genesis(genesis)
@@ -96,25 +96,25 @@ class Operator:
 
     @property
     def epoch(self) -> int:
-        """The epoch that is signed for now.
+        """The epoch for which commands are currently signed.
 
         Raises:
-            Malformed: the file that says so is damaged.
+            Malformed: The file with the epoch configurations is corrupt.
         """
         return self._epoch if isinstance(self._epoch, int) else self._epoch()
 
     @property
     def signer(self) -> Signer:
-        """The operator's own key."""
+        """The operator's signing key."""
         return self._signer
 
     @property
     def cluster(self) -> Digest:
-        """The cluster whose operator this is."""
+        """The ID of the operator's cluster."""
         return self._cluster
 
     def approve(self, shown: Shown, now_ms: int) -> Command:
-        """Yes to exactly the plan that was shown, for as long as that plan may be carried out."""
+        """Sign an approval of exactly the displayed plan, valid until that plan expires."""
         command = self._next(now_ms)
         until_ms = shown.not_after_ms
         return self._signed(
@@ -124,7 +124,7 @@ class Operator:
         )
 
     def refuse(self, shown: Shown, now_ms: int) -> Command:
-        """No to exactly the plan that was shown."""
+        """Sign a rejection of exactly the displayed plan."""
         command = self._next(now_ms)
         return self._signed(
             command,
@@ -133,7 +133,7 @@ class Operator:
         )
 
     def undo(self, shown: Shown, now_ms: int) -> Command:
-        """Fire the undo of the plan that was shown and carried out."""
+        """Sign a request to undo the displayed plan after it was executed."""
         command = self._next(now_ms)
         return self._signed(
             command,
@@ -142,20 +142,20 @@ class Operator:
         )
 
     def take_over(self, shown: Shown, now_ms: int) -> Command:
-        """Take the incident out of the swarm's hands."""
+        """Sign a command that takes manual control of the incident from the swarm."""
         command = self._next(now_ms)
         return self._signed(command, TakenOver(command, shown.incident, shown.version))
 
     def acknowledge(self, incident: IncidentKey, now_ms: int) -> Command:
-        """He looks after the incident: nobody else is woken for it for an hour."""
+        """Sign an acknowledgement of the incident, which suppresses further pages for an hour."""
         command = self._next(now_ms)
         return self._signed(command, Acknowledged(command, incident, now_ms + ACKNOWLEDGED_MS))
 
     def note(self, incident: IncidentKey, text: str, now_ms: int) -> Command:
-        """A remark for the record.
+        """Sign a note for the incident's record.
 
         Raises:
-            ValueError: the text is empty or longer than ``MAX_TEXT``.
+            ValueError: The text is empty or longer than ``MAX_TEXT``.
         """
         if not 0 < len(text) <= MAX_TEXT:
             raise ValueError(f"a note has 1 to {MAX_TEXT} characters, this one has {len(text)}")
@@ -163,19 +163,19 @@ class Operator:
         return self._signed(command, Noted(command, incident, text))
 
     def freeze(self, now_ms: int) -> Command:
-        """Stop all automation."""
+        """Sign a command that freezes all automation."""
         command = self._next(now_ms)
         return self._signed(command, Frozen(command))
 
     def thaw(self, now_ms: int) -> Command:
-        """Let automation go on."""
+        """Sign a command that unfreezes automation."""
         command = self._next(now_ms)
         return self._signed(command, Thawed(command))
 
     def deploy(
         self, verb: DeployVerb, environment: str, now_ms: int, *, plan: str = "", typed: str = ""
     ) -> Command:
-        """Have something done to an environment; ``plan`` is the digest that was shown."""
+        """Sign a deployment command for an environment. ``plan`` is the displayed plan's digest."""
         command = self._next(now_ms)
         order = encode(
             DeployOrder(
@@ -193,7 +193,7 @@ class Operator:
         return Command(command, payload, key=command, seen=plan, about=deploying.ABOUT)
 
     def drill(self, experiment: str, seed: int, now_ms: int) -> Command:
-        """Have an experiment done to the fleet."""
+        """Sign a command that runs a drill experiment on the fleet."""
         command = self._next(now_ms)
         until_ms = now_ms + HOLDS_MS
         order = encode(
@@ -203,22 +203,23 @@ class Operator:
         return Command(command, payload, key=command, about=drilling.ABOUT)
 
     def replace(self, agent: AgentId, public_key: bytes, claim: bytes, now_ms: int) -> Command:
-        """Order the new key ``public_key`` in for ``agent``; ``claim`` proves who holds it."""
+        """Sign a command that replaces ``agent``'s key. ``claim`` proves possession of ``public_key``."""
         command = self._next(now_ms)
         return self._signed(command, Replaced(command, agent, public_key, claim))
 
     def configure(self, rules: bytes, now_ms: int) -> Command:
-        """Order the policy whose encoding is ``rules``, from the next epoch on."""
+        """Sign a command that applies the encoded policy ``rules`` from the next epoch on."""
         command = self._next(now_ms)
         return self._signed(command, Configured(command, rules))
 
     def order(self, make: Callable[[CommandId], Operation], now_ms: int) -> Command:
-        """Order what ``make`` makes of the command's id."""
+        """Sign the operation that ``make`` builds from a new command ID."""
         command = self._next(now_ms)
         return self._signed(command, make(command))
 
     def _next(self, now_ms: int) -> CommandId:
-        # The wall clock keeps numbers rising across restarts of the screen, without a file.
+        # Using the wall clock keeps the numbers increasing across client restarts without a state
+        # file.
         self._counter = max(self._counter + 1, now_ms)
         return CommandId(f"{self.name}-{self._counter}")
 
@@ -231,7 +232,7 @@ class Operator:
 
 
 def fingerprint(public_key: bytes) -> str:
-    """First 12 hexadecimal digits of a key's digest, for people to compare."""
+    """Return the first 12 hexadecimal digits of a key's digest, for users to compare keys."""
     return digest_of("fingerprint", public_key).hex()[:12]
 
 

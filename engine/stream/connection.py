@@ -1,4 +1,4 @@
-"""What a link tells the screen behind it, and when it tries again (pure)."""
+"""The events that a stream connection delivers to its UI client, and its retry backoff. No I/O."""
 
 import random
 
@@ -8,30 +8,30 @@ from engine.stream.wire import Event, Reply, Snapshot
 
 FIRST_DELAY_S = 0.25
 LONGEST_DELAY_S = 8.0
-"""Long enough to leave a starting engine alone, short enough that nobody reaches for a restart."""
+"""Maximum retry delay: long enough to spare a starting engine, short enough that users wait for it."""
 
 
 class Connected(msgspec.Struct, frozen=True):
-    """The engine answered; its state comes next."""
+    """The connection to the engine is established. The first state follows."""
 
     address: str
 
 
 class Waiting(msgspec.Struct, frozen=True):
-    """There is no connection: why, and when the next try is."""
+    """The connection is down. Carries the reason and the time of the next attempt."""
 
     reason: str
     retry_ns: int
-    """Monotonic nanoseconds of the next try."""
+    """Monotonic time of the next connection attempt, in nanoseconds."""
     attempt: int
 
 
 class Received(msgspec.Struct, frozen=True):
-    """The state as it is now."""
+    """A new state was received from the engine."""
 
     snapshot: Snapshot
     received_ns: int
-    """Monotonic nanoseconds at which it arrived."""
+    """Monotonic time at which the state arrived, in nanoseconds."""
 
 
 class Answered(msgspec.Struct, frozen=True):
@@ -41,21 +41,21 @@ class Answered(msgspec.Struct, frozen=True):
 
 
 class Happened(msgspec.Struct, frozen=True):
-    """Events of the lanes that were asked for, in order, each once."""
+    """Events from the subscribed lanes, delivered in order and once each."""
 
     events: tuple[Event, ...]
     lost: int = 0
-    """How many before them the engine does not have any more."""
+    """Number of earlier events that were missed because the engine no longer has them."""
 
 
 LinkEvent = Connected | Waiting | Received | Happened | Answered
 
 
 def delay_s(attempt: int, rng: random.Random) -> float:
-    """Seconds to wait before try number ``attempt`` (from 1), jittered.
+    """Return the seconds to wait before the reconnect attempt number ``attempt`` (from 1).
 
-    Between half of and the whole of a doubling span, so that a thousand screens that lost the same
-    engine do not come back in one moment.
+    The backoff is exponential, and jitter picks 50 to 100 % of it, so that a thousand clients of
+    the same engine do not all reconnect at once.
     """
     span = min(LONGEST_DELAY_S, FIRST_DELAY_S * float(1 << min(attempt - 1, 16)))
     return span * rng.uniform(0.5, 1.0)

@@ -1,7 +1,7 @@
-"""An operator's orders about deployments: signed like everything he commands, and not for the log.
+"""Signed operator commands for deployments, which bypass the consensus log.
 
-A deployment is the operator's own doing: no agent votes on it and no incident depends on it. So the
-order goes to the engine's deployer, checked as strictly as an operation would be (``orders``).
+No agent votes on a deployment, and no incident depends on one. The command therefore goes directly
+to the engine's deployer, after checks as strict as those for a logged operation (see ``orders``).
 """
 
 from collections.abc import Mapping
@@ -16,11 +16,11 @@ from engine.vocabulary import AuthorId, Digest
 __all__ = ["ABOUT", "DeployOrder", "DeployVerb", "Deployer"]
 
 ABOUT = "deploy"
-"""What ``Command.about`` says for these."""
+"""The value of ``Command.about`` for deployment commands."""
 
 
 class DeployVerb(StrEnum):
-    """What can be ordered."""
+    """The available deployment actions."""
 
     PLAN = "plan"
     APPLY = "apply"
@@ -31,7 +31,7 @@ class DeployVerb(StrEnum):
 
 
 class DeployOrder(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What an operator wants done to one environment."""
+    """An operator's request for a deployment action on one environment."""
 
     cluster: Digest
     author: AuthorId
@@ -39,24 +39,27 @@ class DeployOrder(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
     verb: DeployVerb
     environment: str
     plan: str
-    """Hexadecimal digest of the plan that he saw, for ``approve``."""
+    """For ``approve``, the hexadecimal digest of the plan that the operator saw."""
     typed_name: str
-    """What he typed where a name is asked for."""
+    """The environment name that the operator typed as a confirmation, if one was required."""
     not_after_ms: int
 
 
 class Deployer(Protocol):
-    """Deploys environments; handed in by ``main.py``, so that the engine knows of no cloud."""
+    """The interface for deploying environments. ``main.py`` injects it to keep the engine cloud-free."""
 
     @property
     def rows(self) -> Mapping[str, DeployRow]:
-        """Every environment as it stands; the same object while nothing has changed."""
+        """The status of each environment. The same object is returned until something changes."""
         ...
 
     async def run(self) -> None:
-        """Keep ``rows`` true until cancelled."""
+        """Keep ``rows`` up to date until the task is cancelled."""
         ...
 
     async def order(self, order: DeployOrder) -> str:
-        """Begin what an operator ordered; why not, or empty. What was begun outlives the engine."""
+        """Start the requested action. Return the reason if it is rejected, or else an empty string.
+
+        A started action continues even if the engine exits.
+        """
         ...

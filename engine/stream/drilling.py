@@ -1,7 +1,8 @@
-"""An operator's orders to rehearse: signed like everything he commands, and not for the log.
+"""Signed operator commands that start drills, which bypass the consensus log.
 
-The agents read the log, and none of them may learn what is about to break: so the order goes to the
-engine's drills alone, checked as strictly as an operation would be (``orders``).
+The agents read the log and must not learn what is about to break. The command therefore goes only
+to the engine's drill controller, after checks as strict as those for a logged operation (see
+``orders``).
 """
 
 from typing import Protocol
@@ -14,34 +15,34 @@ from engine.vocabulary import AuthorId, Digest
 __all__ = ["ABOUT", "DrillOrder", "Drills"]
 
 ABOUT = "drill"
-"""What ``Command.about`` says for these."""
+"""The value of ``Command.about`` for drill commands."""
 
 
 class DrillOrder(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """An experiment that an operator wants done to the fleet."""
+    """An operator's request to run a drill experiment on the fleet."""
 
     cluster: Digest
     author: AuthorId
     counter: int
     experiment: str
-    """By its name in ``DrillRow.offers``."""
+    """The experiment's name, as listed in ``DrillRow.offers``."""
     seed: int
-    """What chance draws: onset, and the target where the experiment leaves it open."""
+    """Random seed for the fault's start time, and for its target if the experiment does not fix one."""
     not_after_ms: int
 
 
 class Drills(Protocol):
-    """What the engine knows of drills; handed in by ``main.py``, since the product knows of no faults."""
+    """The engine's interface to drills. ``main.py`` injects it to keep fault injection out of the engine."""
 
     @property
     def row(self) -> DrillRow:
-        """What screens show: that a drill runs, never what it breaks while it does."""
+        """The drill status for UI clients. It never reveals the target of a running drill."""
         ...
 
     async def order(self, order: DrillOrder) -> str:
-        """Begin what an operator ordered; why not, or empty."""
+        """Start the requested drill. Return the reason if it is rejected, or else an empty string."""
         ...
 
     async def close(self) -> None:
-        """End the drill that was ordered, if it still runs: its fault is taken out first."""
+        """Stop the drill if it is still running, after removing its fault."""
         ...

@@ -1,4 +1,7 @@
-"""Serves all clients, class by class: each due frame is made once, and nobody waits for another."""
+"""Delivery of updates to all stream clients, by rate class.
+
+Each frame is encoded once, and a slow client never delays the others.
+"""
 
 import asyncio
 import time
@@ -15,39 +18,42 @@ from engine.stream.sending import AT_ONCE, OneByOne
 from engine.stream.wire import CLASSES, Status
 
 TURN_S = 0.002
-"""After so much processor time the loop gets its turn: the engine that shares it waits no longer."""
+"""CPU time after which the fan-out yields to the event loop, which it shares with the engine."""
 ALIKE = 8
-"""Groups of a hundred clients whose frames are sent together: by form, lanes and where they stand."""
+"""Maximum number of client groups per batch that get a shared frame on the fast path.
+
+The clients of a group have the same encoding, lanes and cursor.
+"""
 LOOK_S = 0.5
-"""How often a client's pace is looked at while all goes well."""
+"""Interval between rate checks of clients that are keeping up."""
 AWAY_S = 3.0
-"""When so much lies between two looks for who is due, it was us who could not hear anybody."""
+"""A gap this long between two passes means that the server was stalled, not the clients."""
 _TRY_AGAIN_LATER = 1013
-"""Try again later (RFC 6455 registry)."""
+"""The WebSocket close code "Try Again Later" (RFC 6455 registry)."""
 
 
 class Counters(msgspec.Struct):
-    """What the hub has done since it started."""
+    """Statistics of the stream server since it started."""
 
     sent: int = 0
     skipped: int = 0
-    """Updates not sent to a client because it had not taken the one before."""
+    """Number of updates not sent to a client because it had not read the previous one."""
     snapshots: int = 0
     coalesced: int = 0
-    """Ticks of a class that were left out because serving it took more than half of its time."""
+    """Number of a rate class's ticks skipped because serving it took more than half of its period."""
     demoted: int = 0
     evicted: int = 0
     malformed: int = 0
     unauthorised: int = 0
     refused: int = 0
-    """Connections turned away for their host, origin or number."""
+    """Number of connections rejected for their host name or origin, or by a connection limit."""
     commands: int = 0
     flooded: int = 0
-    """Messages and commands over what one client may send."""
+    """Number of messages and commands that exceeded a client's rate limit."""
 
 
 class FanOut:
-    """The clients by class, and the pump that serves them."""
+    """The connected clients, grouped by rate class, and the loop that sends their updates."""
 
     def __init__(self, publication: Publication, counters: Counters) -> None:
         self._publication = publication
@@ -59,67 +65,68 @@ class FanOut:
         self._lags: deque[float] = deque(maxlen=512)
         self._sending = OneByOne()
         self.pass_us = 0.0
-        """Microseconds a client that the last pass took."""
+        """CPU time per client in the last pass, in microseconds."""
 
     def __len__(self) -> int:
         return sum(map(len, self._classes.values()))
 
     @property
     def lag_p99_s(self) -> float:
-        """How late the event loop was at worst in 99 of the last 100 ticks."""
+        """The 99th percentile of the event loop's lag over the recent ticks, in seconds."""
         lags = sorted(self._lags)
         return lags[int(len(lags) * 0.99)] if lags else 0.0
 
     @property
     def by_uring(self) -> bool:
-        """False: each screen is a system call of its own. ``/metrics`` has always said which."""
+        """Always False, as each client takes one system call. Kept because ``/metrics`` exports it."""
         return False
 
     @property
     def clients(self) -> list[Client]:
-        """All of them."""
+        """All clients that receive updates."""
         return [client for members in self._classes.values() for client in members]
 
     @property
     def lag_ms(self) -> int:
-        """By how much the client that lags most was behind when it last said what it shows."""
+        """The largest lag that any client reported in its latest acknowledgement."""
         return max((c.ack.lag_ms for c in self.clients if c.ack is not None), default=0)
 
     def wake(self) -> None:
-        """There is something new, or somebody to catch up."""
+        """Wake the send loop, because there is a new update or a client needs to catch up."""
         self._wake.set()
 
     def join(self, client: Client) -> None:
-        """Serve ``client`` from now on, beginning at once."""
+        """Add ``client`` and send it its first update immediately."""
         self._classes[client.pace.hz][client] = None
         new = self._publication.commit(time.monotonic(), time.monotonic_ns())
         if client.drained:
             self._send(client)
-        # A crowd that comes at once shall not have everybody looked at for each one of it.
+        # Wake the loop only if needed, so that a burst of new clients does not cause one full pass
+        # each.
         if new or not self._publication.is_current(client.cursor, client.lanes):
             self.wake()
 
     def catch_up(self, client: Client) -> None:
-        """Serve at once a client that updates were kept from, if it can take one now."""
+        """Immediately update a client that has skipped updates, if it can accept one now."""
         if client.skipped and client.drained:
             self._serve(client, time.monotonic())
 
     def leave(self, client: Client) -> None:
-        """Serve ``client`` no more."""
+        """Stop sending updates to ``client``."""
         for members in self._classes.values():
             members.pop(client, None)
 
     def abort_stalled(self) -> None:
-        """Cut off who would keep a server from closing."""
+        """Abort the connections that have unsent data, which would block the server's shutdown."""
         for members in self._classes.values():
             for client in members:
                 if client.pending():
                     client.peer.transport.abort()
 
-    # --- the pump ---------------------------------------------------------------------------------
+    # --- send loop --------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Serve whoever is due, whenever there is something new, until cancelled."""
+        """Send new updates to each rate class when it is due, until the task is cancelled."""
         before = time.monotonic()
         while True:
             try:
@@ -134,7 +141,8 @@ class FanOut:
             await self._sleep_until(min(self._due_s[hz] for hz in inhabited))
             now = time.monotonic()
             if now - before > AWAY_S:
-                # Stopped, or the machine was; what clients have said meanwhile is still unread.
+                # This process or machine was suspended, so the clients' acknowledgements are still
+                # unread.
                 for client in self.clients:
                     client.pace.begin_anew(now)
             before = now
@@ -155,7 +163,7 @@ class FanOut:
             self._lags.append(max(0.0, time.monotonic() - due_s))
 
     async def _serve_class(self, hz: int, now: float) -> bool:
-        """One tick of one class; whether somebody in it has still to catch up."""
+        """Send one tick's updates to a rate class, and return whether any client is still behind."""
         members = list(self._classes[hz])
         look = now - self._looked_s[hz] > LOOK_S
         if look:
@@ -172,18 +180,18 @@ class FanOut:
             late.extend(client for client in part if self._serve(client, now))
 
         busy_s = await _in_turns(members, write_shared)
-        # Who keeps up does not wait for who does not.
+        # Serve the slower clients last, so that they do not delay the others.
         busy_s += await _in_turns(left, serve)
         self.pass_us = busy_s / len(members) * 1e6 if members else 0.0
         period = 1 / hz
         pause = max(period, 2 * busy_s)
         self._counters.coalesced += int(pause / period) - 1
-        # From when it was due, not from now: the rate shall be what was asked for.
+        # Schedule from the due time instead of from now, to keep the requested rate.
         self._due_s[hz] = max(self._due_s[hz] + pause, now + pause / 2)
         return bool(late)
 
     def _write_shared(self, members: list[Client]) -> list[Client]:
-        """Send the frames that many of ``members`` wait for; who is left must be looked at."""
+        """Send shared frames to groups of ``members``, and return the clients that need the slow path."""
         left = members
         for _ in range(ALIKE):
             first = next((client for client in left if client.quiet), None)
@@ -193,10 +201,10 @@ class FanOut:
         return left
 
     def _write_alike(self, first: Client, members: list[Client]) -> list[Client]:
-        """Send what ``first`` waits for to all that wait for the same; who of ``members`` is left.
+        """Send one frame to all ``members`` with the same cursor as ``first``, and return the others.
 
-        Nearly every client goes this way at every tick, so it asks as little as it may: that it
-        is quiet, and stands where the first one stands.
+        This is the hot path for nearly every client on every tick, so it checks only that a client
+        is ``quiet`` and has the same cursor object.
         """
         base = first.cursor
         ready = [client for client in members if client.quiet and client.cursor is base]
@@ -218,7 +226,10 @@ class FanOut:
     def _not_served(
         clients: list[Client], taken: list[int], frame: bytes, base: Cursor
     ) -> list[Client]:
-        """Those that took nothing and stay at ``base``; of who took a part, the rest is kept."""
+        """Handle incomplete writes, and return the clients whose socket accepted nothing.
+
+        Their cursor is reset to ``base``. After a partial write, the rest of the frame is buffered.
+        """
         left = []
         for client, count in zip(clients, taken, strict=True):
             if count < len(frame):
@@ -226,13 +237,13 @@ class FanOut:
                 if count > 0:
                     client.peer.write(frame[count:])
                 else:
-                    # Full, or gone; the long way finds out which.
+                    # The socket is full or closed. The slow path finds out which.
                     client.cursor = base
                     left.append(client)
         return left
 
     def _judge(self, members: list[Client], now: float) -> None:
-        """Look at the pace of those that have taken everything so far."""
+        """Promote or demote the clients that have accepted all frames so far, as their pace requires."""
         for client in members:
             if client.quiet:
                 verdict = client.pace.drained(now)
@@ -240,7 +251,7 @@ class FanOut:
                     self._reclass(client, verdict)
 
     def _serve(self, client: Client, now: float) -> bool:
-        """Bring one client up to date if it is ready for that; whether it stays behind."""
+        """Update one client if it can accept a frame, and return whether it is still behind."""
         publication = self._publication
         if client.drained:
             verdict = client.pace.drained(now)
@@ -291,10 +302,10 @@ class FanOut:
 
 
 async def _in_turns(clients: list[Client], serve: Callable[[list[Client]], None]) -> float:
-    """Have ``serve`` called for part after part of ``clients``; what that took, in seconds.
+    """Call ``serve`` on batches of ``clients``, yielding to the event loop, and return the CPU seconds.
 
-    Processor time, and only of this: that the machine or the loop has other things to do is no
-    reason to serve ours less often.
+    Only the CPU time of ``serve`` counts, so that other load on the machine or the event loop does
+    not lower the update rate.
     """
     busy_s = turn_s = 0.0
     for start in range(0, len(clients), AT_ONCE):

@@ -1,7 +1,7 @@
-"""The difference between two states, and a state brought forward by it (pure).
+"""Computing and applying the difference between two stream states. No I/O.
 
-Law: ``apply(old, diff(old, new)) == new``. Rows that did not change stay the same objects, so that
-a screen can tell by identity what to draw again.
+Invariant: ``apply(old, diff(old, new)) == new``. Unchanged rows stay the same objects, so a client
+can find what to redraw by comparing identities.
 """
 
 from collections.abc import Mapping
@@ -16,11 +16,11 @@ T = TypeVar("T")
 
 
 class OutOfOrder(ValueError):
-    """A delta that does not stand on the state at hand: only a snapshot helps."""
+    """A delta does not apply to the current state, so a new snapshot is needed."""
 
 
 def diff(old: ScreenState, new: ScreenState) -> Changes:
-    """What must change in ``old`` to make it ``new``."""
+    """Return the changes that turn ``old`` into ``new``."""
     services, gone_services = _changed_rows(old.services, new.services)
     links, gone_links = _changed_rows(old.links, new.links)
     agents, gone_agents = _changed_rows(old.agents, new.agents)
@@ -60,7 +60,7 @@ def diff(old: ScreenState, new: ScreenState) -> Changes:
 
 
 def apply(state: ScreenState, changes: Changes) -> ScreenState:
-    """``state`` with ``changes`` made."""
+    """Return ``state`` with ``changes`` applied."""
     return ScreenState(
         at_ms=changes.at_ms,
         swarm=_kept(state.swarm, changes.swarm),
@@ -82,10 +82,10 @@ def apply(state: ScreenState, changes: Changes) -> ScreenState:
 
 
 def fold(snapshot: Snapshot, delta: Delta) -> Snapshot:
-    """The snapshot that ``delta`` turns ``snapshot`` into.
+    """Apply ``delta`` to ``snapshot`` and return the new snapshot.
 
     Raises:
-        OutOfOrder: the delta is of another epoch or stands on another state.
+        OutOfOrder: The delta belongs to another epoch or has a different base state.
     """
     if delta.epoch != snapshot.epoch:
         raise OutOfOrder(f"a delta of epoch {delta.epoch} on a state of epoch {snapshot.epoch}")
@@ -95,9 +95,9 @@ def fold(snapshot: Snapshot, delta: Delta) -> Snapshot:
 
 
 def growth(old: tuple[T, ...], new: tuple[T, ...]) -> tuple[int, tuple[T, ...]]:
-    """How many of the oldest elements left ``old``, and what came after the rest, to make ``new``.
+    """Return how many elements to drop from the front of ``old``, and what to append, to get ``new``.
 
-    The fewest that may have left; all of them where nothing is shared.
+    As few elements as possible are dropped. If the lists do not overlap, all of ``old`` is dropped.
     """
     if old is new:
         return 0, ()

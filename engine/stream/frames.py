@@ -1,7 +1,7 @@
-"""Messages of the server as WebSocket frames, in either form, and back (pure).
+"""Conversion of server messages to and from WebSocket frames, in JSON or binary. No I/O.
 
-A frame is built once for all clients that get the same message: unmasked, in one piece, without
-extensions, so that the same bytes are right for each of them.
+A frame is built once for all clients that get the same message. It is unmasked, unfragmented and
+uses no extensions, so the same bytes are valid for every client.
 """
 
 from typing import Any
@@ -46,7 +46,7 @@ BINARY_OPCODE = 0x82
 
 
 class _EventColumns(msgspec.Struct, frozen=True, array_like=True):
-    """One event of the binary form: lane, incident, the row's columns, and those that came later."""
+    """One event in the binary encoding: its lane, incident, base columns and extension columns."""
 
     lane: Lane
     incident: str
@@ -61,7 +61,7 @@ _reply = msgspec.msgpack.Decoder(tuple[str, bool, str])
 
 
 def framed(payload: bytes, opcode: int) -> bytes:
-    """``payload`` as one WebSocket frame from a server."""
+    """Wrap ``payload`` in a single server-to-client WebSocket frame."""
     size = len(payload)
     if size < 126:
         return bytes((opcode, size)) + payload
@@ -71,7 +71,7 @@ def framed(payload: bytes, opcode: int) -> bytes:
 
 
 def text_frame(message: ServerMessage) -> bytes:
-    """A message that is JSON in both forms."""
+    """Encode a message as a JSON text frame, which is valid in both subprotocols."""
     return framed(encode_message(message), TEXT_OPCODE)
 
 
@@ -79,12 +79,12 @@ def text_frame(message: ServerMessage) -> bytes:
 
 
 def snapshot_payload(form: str, state: ScreenState) -> bytes:
-    """The part of a snapshot that is the same for all of ``form``; empty where there is none."""
+    """Encode the part of a snapshot that all binary clients share. Empty for the JSON encoding."""
     return encode_changes(EMPTY, state) if form == BINARY else b""
 
 
 def snapshot_frame(form: str, snapshot: Snapshot, payload: bytes, t_ns: int) -> bytes:
-    """A snapshot; ``payload`` is what ``snapshot_payload`` made of its state."""
+    """Encode a snapshot frame. ``payload`` is the result of ``snapshot_payload`` for its state."""
     if form != BINARY:
         return text_frame(snapshot)
     flags = KEYFRAME | (GAP if snapshot.gap else 0)
@@ -93,18 +93,18 @@ def snapshot_frame(form: str, snapshot: Snapshot, payload: bytes, t_ns: int) -> 
 
 
 def delta_frame(form: str, old: Snapshot, new: Snapshot, t_ns: int) -> bytes:
-    """What makes ``new`` of ``old``, however many states lie between them."""
+    """Encode the delta frame from ``old`` to ``new``, which may be several states apart."""
     if form != BINARY:
         return text_frame(Delta(new.epoch, old.seq, new.seq, diff(old.state, new.state)))
     header = pack_header(Kind.DELTA, new.epoch, new.seq, old.seq, t_ns)
     return framed(header + encode_changes(old.state, new.state), BINARY_OPCODE)
 
 
-# --- the rest ------------------------------------------------------------------------------------
+# --- other messages -------------------------------------------------------------------------------
 
 
 def events_frame(form: str, events: Events, t_ns: int) -> bytes:
-    """Events of some lanes."""
+    """Encode a frame with a batch of events."""
     if form != BINARY:
         return text_frame(events)
     header = pack_header(Kind.EVENTS, events.epoch, events.upto, events.after, t_ns)
@@ -113,7 +113,7 @@ def events_frame(form: str, events: Events, t_ns: int) -> bytes:
 
 
 def status_frame(form: str, epoch: int, status: Status, t_ns: int) -> bytes:
-    """How a client is treated."""
+    """Encode a frame that tells a client its current rate class."""
     if form != BINARY:
         return text_frame(status)
     header = pack_header(Kind.STATUS, epoch, 0, 0, t_ns)
@@ -121,7 +121,7 @@ def status_frame(form: str, epoch: int, status: Status, t_ns: int) -> bytes:
 
 
 def reply_message(form: str, epoch: int, reply: Reply, t_ns: int) -> bytes:
-    """The payload of a reply, to be sent as a binary message or as a text one."""
+    """Encode the payload of a command reply, to be sent as a binary or a text message."""
     if form != BINARY:
         return encode_message(reply)
     header = pack_header(Kind.REPLY, epoch, 0, 0, t_ns)
@@ -136,18 +136,18 @@ def _columns_of(event: Event) -> _EventColumns:
     return _EventColumns(event.lane, event.incident, list(first_values(row)), later_of(None, row))
 
 
-# --- the screens' end ----------------------------------------------------------------------------
+# --- client side ----------------------------------------------------------------------------------
 
 
 def read_message(data: bytes | str, known: Snapshot | None) -> ServerMessage | None:
-    """The server's message in ``data``; nothing for a delta or a kind that cannot be used.
+    """Decode a server message. Return None for an unknown kind or a delta without a base state.
 
-    A delta of the binary form is understood only beside the state that it stands on: it comes
-    back as the snapshot that it leads to.
+    A binary delta can only be decoded against its base state ``known``, so it is returned as the
+    resulting snapshot.
 
     Raises:
-        Malformed: no message of the protocol.
-        OutOfOrder: a delta that does not stand on ``known``.
+        Malformed: The data is not a valid protocol message.
+        OutOfOrder: The delta's base state is not ``known``.
     """
     if isinstance(data, str):
         return decode_from_server(data)

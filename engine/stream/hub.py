@@ -1,8 +1,8 @@
-"""The server that screens connect to: admits them, greets them, and takes what they say.
+"""The stream server, which admits UI clients, greets them and handles their messages.
 
-Who gets in is decided before the upgrade: a name of ours, an origin that was named, a token. What
-goes out is ``engine.stream.fanout``'s; so memory a client is bounded by one frame, and a slow screen
-costs the others nothing.
+A client needs an allowed host name, an allowed origin and a valid token before the WebSocket
+upgrade. ``engine.stream.fanout`` sends the updates, so each client buffers at most one frame and a
+slow client does not affect the others.
 """
 
 import asyncio
@@ -52,11 +52,11 @@ from engine.stream.wire import (
 )
 
 START_S = 5.0
-"""A client that has not said ``Start`` by then is turned away."""
+"""Time within which a client must send ``Start``, or it is disconnected."""
 ANSWER_S = 120.0
-"""So long who only commands may wait for an answer: a language model may have a part in it."""
+"""How long a command-only client may stay connected for its reply, which may involve an LLM call."""
 MAX_ORDERS = 20
-"""Commands of one client that wait for their turn."""
+"""Maximum number of queued commands per client."""
 _GOING_AWAY = 1012
 _POLICY = 1008
 _LIMITS = {
@@ -67,11 +67,11 @@ _LIMITS = {
 }
 
 CommandHandler = Callable[[Command], Awaitable[Reply]]
-"""Takes an operator's signed bytes on their way; answers always, raises nothing."""
+"""Callback that forwards an operator's signed command. It always replies and never raises."""
 
 
 class Hub:
-    """Publishes states and events to screens and takes their commands; made by ``open_hub``."""
+    """Server that publishes states and events to clients and accepts their commands. See ``open_hub``."""
 
     def __init__(
         self,
@@ -102,49 +102,49 @@ class Hub:
         )
         self._obeying: set[asyncio.Task[None]] = set()
         self.address = ""
-        """Where screens of this machine connect."""
+        """The address for clients on this machine."""
         self.tls_address = ""
-        """Where all others do; empty without TLS."""
+        """The address for remote clients, or an empty string without TLS."""
         self._outer: asyncio.Server | None = None
-        """Where ``let_in`` lets in."""
+        """The listener for remote clients that ``let_in`` opened."""
 
     @property
     def clients(self) -> int:
-        """How many screens get updates now."""
+        """Number of clients that are receiving updates."""
         return len(self._fan_out)
 
     @property
     def screens(self) -> list[Client]:
-        """Those screens."""
+        """The clients that are receiving updates."""
         return self._fan_out.clients
 
     @property
     def connections(self) -> int:
-        """How many connections are open, whatever has become of them."""
+        """Number of open connections in any state."""
         return self._admission.open
 
     @property
     def shown(self) -> ScreenState:
-        """The newest state that has been sent."""
+        """The newest state that has been sent to clients."""
         return self._publication.current.state
 
     def publish(self, state: ScreenState) -> None:
-        """Show ``state`` to all screens, each at its own rate: the newest one wins."""
+        """Publish ``state`` to all clients. Each gets only the newest state, at its own rate."""
         self._admission.published_s = time.monotonic()
         self._publication.offer(state)
         self._fan_out.wake()
 
     def tell(self, events: Iterable[Event]) -> None:
-        """Append to the lanes of events: every client that wants them gets every one of them."""
+        """Publish ``events``. Every client receives all events of the lanes that it subscribed to."""
         self._publication.happened(events)
         self._fan_out.wake()
 
     @asynccontextmanager
     async def serving(self, port: int = 0) -> AsyncGenerator["Hub"]:
-        """Serve until the context is left; ``address`` says where.
+        """Run the server for the duration of the context, and set ``address``.
 
         Raises:
-            Malformed: the stream would leave this machine in the clear, or TLS cannot be set up.
+            Malformed: A non-loopback address has no TLS, or TLS cannot be set up.
         """
         async with listening(self._listen, lambda tls: Peer(self, tls), port) as addresses:
             self.address, self.tls_address = addresses
@@ -152,25 +152,26 @@ class Hub:
                 yield self
 
     async def let_in(self, listen: Listen) -> None:
-        """Serve other machines at ``listen``, in place of where they were served before.
+        """Listen for remote clients at ``listen``, replacing any earlier remote listener.
 
         Raises:
             Malformed: TLS cannot be set up.
-            OSError: that address is not this machine's, or somebody listens there.
+            OSError: The address is not local or is already in use.
         """
         self.shut_out()
         server, self.tls_address = await listening_outside(listen, lambda tls: Peer(self, tls))
         self._outer, self._admission.listen = server, listen
 
     def shut_out(self) -> None:
-        """Let nobody else in whom ``let_in`` would; who is connected stays."""
+        """Close the listener that ``let_in`` opened. Existing connections stay open."""
         if self._outer is not None:
             self._outer.close()
             self._outer, self.tls_address = None, ""
 
     @asynccontextmanager
     async def _working(self) -> AsyncGenerator[None]:
-        # If one of these failed, screens would stand still with everything looking well: it ends all.
+        # If one of these tasks failed, clients would silently freeze, so a failure stops the
+        # server.
         async with asyncio.TaskGroup() as group:
             tasks = (
                 group.create_task(self._fan_out.run(), name="stream fan-out"),
@@ -203,18 +204,18 @@ class Hub:
             value = getattr(self.counters, name)
             yield Metric(f"stream_{name}_total", value, f"{name}, since the start.", "counter")
 
-    # --- one client -------------------------------------------------------------------------------
+    # --- connection callbacks ---------------------------------------------------------------------
 
     def opened(self, peer: Peer) -> None:
-        """A connection has come up."""
+        """Register a new connection."""
         self._admission.opened(peer)
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
-        """What its token gives, or why it does not get in."""
+        """Return the grant of the request's token, or the HTTP response to send instead."""
         return self._admission.admit(protocol, request)
 
     def greet(self, peer: Peer) -> None:
-        """Say who we are, and wait for ``Start``."""
+        """Send ``Hello`` to an admitted client, and start the timeout for its ``Start``."""
         self._admission.entered(peer)
         peer.client = Client(peer, time.monotonic())
         hello = Hello(
@@ -230,7 +231,7 @@ class Hub:
         peer.end_after(START_S, _POLICY, f"no start within {START_S:.0f} s")
 
     def may_say(self, peer: Peer) -> bool:
-        """Whether it stays within its number of messages a second; it is closed if not."""
+        """Check the client's message rate limit, and close the connection if it is exceeded."""
         if _client_of(peer).messages.take(time.monotonic()):
             return True
         self.counters.flooded += 1
@@ -238,11 +239,11 @@ class Hub:
         return False
 
     def heard(self, peer: Peer, data: bytes) -> None:
-        """Do what it asks for."""
+        """Decode and handle one message from a client."""
         client = _client_of(peer)
         try:
             message = decode_from_client(data)
-            # Who only commands need not look on.
+            # A client may send commands without subscribing through Start.
             if isinstance(message, Start) is client.started and not isinstance(message, Command):
                 raise Malformed(
                     "start may be said once"
@@ -266,18 +267,19 @@ class Hub:
                 self._command(client, message)
 
     def drained(self, peer: Peer) -> None:
-        """It reads again: it shall not wait for its next tick, which may be a second away."""
+        """Update a client as soon as its buffer is empty, since its next tick may be a second away."""
         if peer.client is not None:
             self._fan_out.catch_up(_client_of(peer))
 
     def closed(self, peer: Peer) -> None:
-        """It has gone: from now on its descriptor may be another's."""
+        """Remove a disconnected client. Its file descriptor may be reused from now on."""
         self._admission.closed(peer)
         if peer.client is not None:
             client = _client_of(peer)
             client.quiet = False
             self._fan_out.leave(client)
-            # Nobody waits for it any more, and few may ask at once. What was ordered is done all the same.
+            # Cancel a read-only query, since nobody awaits it and few can run at once. Other
+            # commands still complete.
             if client.obeying is not None and [it.about for it in client.orders] == [READING]:
                 client.obeying.cancel()
 
@@ -297,7 +299,7 @@ class Hub:
         self.counters.malformed += 1
         peer.close(_POLICY, why)
 
-    # --- the one way back -------------------------------------------------------------------------
+    # --- commands ---------------------------------------------------------------------------------
 
     def _command(self, client: Client, command: Command) -> None:
         self.counters.commands += 1
@@ -317,14 +319,14 @@ class Hub:
 
     @staticmethod
     def _let_command(peer: Peer) -> None:
-        """Let it stay without a start for as long as an answer may take, but not beyond its token's end."""
+        """Extend a command-only client's deadline to ``ANSWER_S``, but not beyond its token's expiry."""
         if peer.grant.expires_ms and (left_s := _seconds_left(peer.grant)) < ANSWER_S:
             peer.end_after(left_s, UNAUTHORISED, "the token has expired")
         else:
             peer.end_after(ANSWER_S, _POLICY, f"no start within {ANSWER_S:.0f} s")
 
     async def _obey(self, client: Client) -> None:
-        """Do what one client has ordered, one after the other."""
+        """Execute one client's queued commands in order, and send the replies."""
         while client.orders:
             self._reply(client, await self._replies.to(client.orders[0]))
             client.orders = client.orders[1:]
@@ -347,9 +349,9 @@ async def open_hub(
     constitution: Callable[[], Genesis] | None = None,
     awaited: Callable[[str], bytes] = nobody,
 ) -> AsyncGenerator[Hub]:
-    """A hub for the run at ``paths``: its token and its address lie where screens look for them.
+    """Run a hub for the instance at ``paths``, and write its token and address files for clients.
 
-    ``awaited`` has the one-time keys of machines that are to be places.
+    ``awaited`` looks up the one-time key of a machine that is expected to join as a node.
     """
     token = load_or_create_token(paths.stream_token)
     hub = Hub(

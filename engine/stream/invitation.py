@@ -1,4 +1,4 @@
-"""An invitation as one word to paste: where the engine is, how it is known again, and a one-time key (pure)."""
+"""Invitation strings, which hold an engine's address, its fingerprint and a one-time key. No I/O."""
 
 import base64
 import binascii
@@ -17,7 +17,7 @@ __all__ = ["Invitation", "address_of", "read_invitation"]
 MAX_LENGTH = 1_024
 _WORD = re.compile(r"([^@/]+)@([^@/]+)/([A-Za-z0-9_-]+)")
 _COMMAND = re.compile(r"\s*(?:\S+\s+)*?(?:join|accept)\s+(?=\S+@)")
-"""What stands before the word in the line that was printed, for who has pasted all of it."""
+"""The command in front of the invitation, which is removed if the user pastes the whole line."""
 PRINTED_BY = "main.py operator invite"
 
 
@@ -30,41 +30,41 @@ class _Code(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 class Invitation(msgspec.Struct, frozen=True):
-    """What somebody needs to have his own key ordered in."""
+    """Everything that an invited user needs to register their own key with an engine."""
 
     person: AuthorId
     address: str
-    """``HOST:PORT`` as he reaches it."""
+    """The engine's ``HOST:PORT``, as reachable by the invited user."""
     cluster: Digest
     engine: str
-    """What its fleet is called."""
+    """The name of the engine's fleet."""
     seed: bytes
-    """Of the one-time key."""
+    """The seed of the one-time key."""
     until_ms: int
     fingerprint: bytes = b""
-    """SHA-256 of the engine's certificate; empty where he comes by a tunnel, to his own machine."""
+    """SHA-256 of the engine's certificate. Empty if the user connects through a tunnel on localhost."""
 
     @property
     def url(self) -> str:
-        """Where the stream is."""
+        """The WebSocket URL of the engine's stream."""
         return f"{'wss' if self.fingerprint else 'ws'}://{self.address}"
 
     @property
     def word(self) -> str:
-        """What is pasted."""
+        """The invitation as a single string to copy and paste."""
         code = encode(_Code(self.cluster, self.engine, self.seed, self.until_ms, self.fingerprint))
         text = base64.urlsafe_b64encode(code).rstrip(b"=").decode()
         return f"{self.person}@{self.address}/{text}"
 
 
 def read_invitation(word: str, printed_by: str = PRINTED_BY) -> Invitation:
-    """The invitation in what somebody has pasted, as the command ``printed_by`` gives it.
+    """Parse a pasted invitation. ``printed_by`` names the issuing command in error messages.
 
     Raises:
-        Malformed: it is none, or not the whole of one.
+        Malformed: The text is not an invitation or is incomplete.
     """
     no_word = f"this is no whole invitation: paste the line as {printed_by} has printed it"
-    # A mail program may have wrapped it.
+    # Remove whitespace, because an email client may have wrapped the line.
     bare = "".join(_COMMAND.sub("", word, count=1).split()) if len(word) <= MAX_LENGTH else ""
     found = _WORD.fullmatch(bare)
     if found is None:
@@ -90,10 +90,10 @@ def read_invitation(word: str, printed_by: str = PRINTED_BY) -> Invitation:
 
 
 def address_of(text: str) -> str:
-    """``HOST:PORT`` in ``text``, which may be a whole address of an engine.
+    """Return the ``HOST:PORT`` in ``text``, which may be a full engine URL.
 
     Raises:
-        Malformed: it is no address, or would show commands to a network in the clear.
+        Malformed: The address is invalid or would send commands unencrypted over a network.
     """
     try:
         parts = urlsplit(text if "://" in text else f"wss://{text}")

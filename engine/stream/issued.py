@@ -1,7 +1,7 @@
-"""The tokens that were signed for others, and those of them that were taken back.
+"""Records of the issued stream tokens, and the list of revoked ones.
 
-A token proves itself; what lies here is for people, who want to know what is about, and for the
-engine, which must turn away what was revoked before its time.
+A token can be verified without any record. The records let operators list the existing tokens, and
+the revocation list lets the engine reject a token before it expires.
 """
 
 import os
@@ -20,12 +20,12 @@ MAX_REVOKED_BYTES = 1 << 20
 
 
 class Issued:
-    """The folder of what was issued for one run, and its list of what was revoked.
+    """The token records and the revocation list of one instance.
 
     Args:
-        root: file of the token that all others are signed from.
-        folder: holds, for each token, its claims and, unless it was put elsewhere, the token.
-        revoked: one identifier and the end of its token's time a line.
+        root: The file with the root token, which signs all other tokens.
+        folder: The directory with each token's claims and, by default, the token itself.
+        revoked: The revocation list, with a token ID and its expiry time on each line.
     """
 
     def __init__(self, root: Path, folder: Path, revoked: Path) -> None:
@@ -34,10 +34,10 @@ class Issued:
         self._revoked = revoked
 
     def issue(self, grant: Grant, to: Path | None = None) -> Path:
-        """Sign a token for ``grant``; the file of mode 0600 that it lies in.
+        """Sign a token for ``grant``, write it to a file with mode 0600 and return the file's path.
 
         Raises:
-            Malformed: the name is taken or not usable, the file exists, or this run has no token.
+            Malformed: The name is invalid or taken, the file exists, or the instance has no root token.
         """
         _check_name(grant.name)
         root = read_token(self._root)
@@ -54,18 +54,18 @@ class Issued:
         return file
 
     def all(self) -> list[Grant]:
-        """What was issued and not revoked, by name; some of it may be over.
+        """Return the grants of all tokens that are not revoked, by name. Some may have expired.
 
         Raises:
-            Malformed: a record is damaged.
+            Malformed: A record is corrupt.
         """
         return [self._read(record) for record in sorted(self._folder.glob("*.json"))]
 
     def revoke(self, name: str, now_ms: int) -> Grant:
-        """Take back the token ``name``: a running engine closes its connections within a second.
+        """Revoke the token ``name``. A running engine closes its connections within a second.
 
         Raises:
-            Malformed: there is none of that name.
+            Malformed: No token has this name.
         """
         _check_name(name)
         record = self._record(name)
@@ -95,7 +95,7 @@ class Issued:
 
 
 class Revocations:
-    """What was revoked, read again whenever the file has changed."""
+    """The set of revoked token IDs, reloaded when its file changes."""
 
     def __init__(self, path: Path | None) -> None:
         self._path = path
@@ -103,7 +103,7 @@ class Revocations:
         self._revoked: frozenset[str] = frozenset()
 
     def refresh(self) -> bool:
-        """Look at the file; whether it has changed since the last time."""
+        """Reload the file if it has changed since the last call, and return whether it had."""
         if self._path is None:
             return False
         try:
@@ -122,7 +122,7 @@ class Revocations:
 
 
 def read_revoked(path: Path) -> dict[str, int]:
-    """Identifiers in the file ``path`` and when their tokens end; lines that say nothing are passed over."""
+    """Read the revoked token IDs and their expiry times from ``path``. Invalid lines are skipped."""
     try:
         text = path.read_bytes()[:MAX_REVOKED_BYTES].decode("ascii", errors="replace")
     except OSError:

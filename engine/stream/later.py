@@ -1,8 +1,8 @@
-"""Columns that rows got after the first screens were out, as the binary form carries them (pure).
+"""Binary encoding of extension columns, which were added after the first client release. No I/O.
 
-Those screens take a row with exactly the columns that they know, and pass over sections that they do
-not know. So the rows keep their first columns for ever, and the later ones travel beside them, by name,
-in a section of their own: only where they changed, or are not as they are by default.
+Old clients require each row to have exactly its original (base) columns, but ignore unknown
+sections. The base columns therefore never change. Extension columns are sent by name in a separate
+section, and only if they have changed or differ from their default.
 """
 
 from collections.abc import Iterable
@@ -25,9 +25,9 @@ from engine.stream.state import (
 __all__ = ["LATER", "first_names", "first_values", "later_of", "with_later"]
 
 LATER = 12
-"""Number of the section: a list of ``[section, row, name, value]``.
+"""Number of the section for extension columns, which is a list of ``[section, row, name, value]``.
 
-``row`` is the key in a table, the place among those appended to a list, and 0 for a single row.
+``row`` is the key for a table, the index among the appended rows for a list, and 0 for a single row.
 """
 
 _FIRST: dict[type[Row], int] = {
@@ -40,7 +40,7 @@ _FIRST: dict[type[Row], int] = {
     SourceRow: 6,
     TimelineEntry: 6,
 }
-"""How many columns each row had then; of rows that are not here, all."""
+"""Number of base columns of each row type. Unlisted types have only base columns."""
 _DEFAULTS: dict[type[Row], dict[str, object]] = {
     kind: {field.name: field.default for field in msgspec.structs.fields(kind)[count:]}
     for kind, count in _FIRST.items()
@@ -49,17 +49,17 @@ T = TypeVar("T", bound=Row)
 
 
 def first_names(kind: type[Row]) -> tuple[str, ...]:
-    """The columns that travel in the row itself, in order."""
+    """Return the names of a row type's base columns, in order."""
     return kind.__struct_fields__[: _FIRST.get(kind)]
 
 
 def first_values(row: Row) -> tuple[Any, ...]:
-    """What stands in them."""
+    """Return the values of a row's base columns, in order."""
     return msgspec.structs.astuple(row)[: _FIRST.get(type(row))]
 
 
 def later_of(before: Row | None, after: Row | None) -> list[tuple[str, object]]:
-    """Name and value of each later column that is not as in ``before``, or not as by default."""
+    """Return the name and value of each extension column that differs from ``before`` or its default."""
     return [
         (name, value)
         for name, default in (_DEFAULTS.get(type(after), {}) if after is not None else {}).items()
@@ -68,10 +68,10 @@ def later_of(before: Row | None, after: Row | None) -> list[tuple[str, object]]:
 
 
 def with_later(row: T, found: Iterable[tuple[str, Any]]) -> T:
-    """``row`` with later columns set; names that an even later engine has are passed over.
+    """Return ``row`` with the given extension columns set. Unknown names are ignored.
 
     Raises:
-        ValueError: a value that its column cannot hold.
+        ValueError: A value does not match its column's type.
     """
     known = _DEFAULTS.get(type(row), {})
     values = {name: value for name, value in found if name in known}

@@ -1,4 +1,4 @@
-"""The screens' end of the stream: connects, follows, resyncs, and comes back for ever."""
+"""The client side of the stream: connects, applies updates, resyncs and reconnects indefinitely."""
 
 import asyncio
 import random
@@ -52,35 +52,35 @@ from engine.stream.wire import (
 ANOTHER_ENGINE = "the engine there is another one than accepted your key"
 OPEN_TIMEOUT_S = 5.0
 MAX_LAG_MS = 3_600_000
-"""More than this is two clocks that differ."""
+"""Maximum lag reported to the engine. A larger value indicates clock skew."""
 MAX_REASON = 200
-"""Bytes of what an engine says that refuses."""
+"""Maximum number of bytes shown from the engine's rejection message."""
 SILENCE_S = 15.0
-"""The engine speaks every second: after so much silence the connection is taken for dead."""
+"""Time without a message after which the connection counts as dead. The engine sends every second."""
 ACK_EVERY_S = 1.0
-"""The engine takes a client for slow that has not said for three seconds what it shows."""
+"""Interval between acknowledgements. The engine treats a client as slow after 3 s without one."""
 
 
 class Target(msgspec.Struct, frozen=True):
-    """Where an engine is, and the word that opens it."""
+    """An engine's URL, the bearer token for it and the TLS trust settings."""
 
     url: str
     token: str
     authority: Path | None = None
-    """PEM file of who vouches for the engine's certificate; without it, the machine's own ones."""
+    """PEM file of the CA for the engine's certificate. Defaults to the system's trust store."""
     pinned: str = ""
-    """The engine's own certificate as PEM: this one, and no other, whatever its address."""
+    """The engine's pinned certificate as PEM. If set, only it is trusted, regardless of the address."""
 
     def __repr__(self) -> str:
         return f"Target({self.url!r})"
 
 
 class NotFound(ValueError):
-    """There is no engine to connect to now; the message says why."""
+    """No engine is available to connect to. The message gives the reason."""
 
 
 class Wish(msgspec.Struct, frozen=True):
-    """What a screen wants of the stream beside the state."""
+    """A client's subscription: its update rate, event lanes and encoding."""
 
     hz: int = DEFAULT_HZ
     lanes: tuple[Lane, ...] = ()
@@ -88,18 +88,18 @@ class Wish(msgspec.Struct, frozen=True):
 
 
 class NotConnected(ValueError):
-    """A command cannot leave, because there is no connection."""
+    """A command cannot be sent because there is no connection."""
 
 
 class Link:
-    """A reconnecting client. ``run`` never returns; it tells ``on_event`` what happens.
+    """A reconnecting stream client. ``run`` never returns, and passes all events to ``on_event``.
 
     Args:
-        find: says before each try where the engine is; raises ``NotFound`` while it is nowhere.
-        on_event: called in the event loop, once for each event, in order.
-        clock: for the ages that screens show.
-        rng: jitters the waiting.
-        wish: how often, and which events.
+        find: Returns the engine's address before each attempt. Raises ``NotFound`` if there is none.
+        on_event: Called in the event loop once per event, in order.
+        clock: Provides the timestamps from which clients compute the age of the data.
+        rng: Provides the jitter of the retry delay.
+        wish: The requested update rate and event lanes.
     """
 
     def __init__(
@@ -119,17 +119,17 @@ class Link:
         self._known: Snapshot | None = None
         self._epoch = 0
         self._eseq: int | None = None
-        """The last event seen; none before the first connection."""
+        """Sequence number of the last event received, or None before the first connection."""
         self._acked_s = 0.0
         self._lag_ms = 0
         self.hz = 0
-        """The rate class that the engine serves this link at."""
+        """The update rate at which the engine currently serves this client."""
         self._hurry = asyncio.Event()
         self._attempt = 0
         self.resyncs = 0
 
     async def run(self) -> None:
-        """Connect and follow, again and again, until cancelled."""
+        """Connect and receive updates, reconnecting with backoff, until the task is cancelled."""
         while True:
             try:
                 await self._follow_once()
@@ -150,14 +150,14 @@ class Link:
                 pass
 
     def hurry(self) -> None:
-        """Try again now instead of waiting."""
+        """Retry the connection now instead of waiting for the backoff."""
         self._hurry.set()
 
     async def send(self, command: Command) -> None:
-        """Send a command; its reply arrives as ``Answered``.
+        """Send a command. Its reply arrives as an ``Answered`` event.
 
         Raises:
-            NotConnected: there is no connection; the command has not left.
+            NotConnected: There is no connection, or it broke while the command was being sent.
         """
         if self._connection is None:
             raise NotConnected("not connected: the command was not sent")
@@ -192,7 +192,7 @@ class Link:
             await self._take(connection, data)
 
     def _resume(self) -> Resume | None:
-        """What this side still has; nothing where it has never seen anything."""
+        """Return the position to resume from, or None if nothing has been received yet."""
         if self._known is None and self._eseq is None:
             return None
         seq = self._known.seq if self._known is not None else 0
@@ -202,7 +202,7 @@ class Link:
         try:
             message = read_message(data, self._known)
             if isinstance(message, Delta):
-                # A snapshot is on its way where nothing is known; nothing can be done with this.
+                # Without a base state, drop the delta. A snapshot is already on its way.
                 message = self._known and fold(self._known, message)
         except OutOfOrder:
             self._known = None
@@ -226,7 +226,7 @@ class Link:
                 self.hz = status.hz
             case Hello():
                 raise Malformed("the engine said hello twice")
-            case None:  # A later version's message, or a delta for which nothing is known yet.
+            case None:  # A newer version's message, or a delta without a base state.
                 pass
 
     def _show(self, snapshot: Snapshot) -> None:
@@ -234,7 +234,7 @@ class Link:
         self._on_event(Received(snapshot, self._clock.monotonic_ns()))
 
     async def _acknowledge(self, connection: ClientConnection) -> None:
-        """Say once a second what is shown now: the engine cannot see past the kernels' buffers."""
+        """Acknowledge the current state once a second, since kernel buffers hide lag from the engine."""
         assert self._known is not None
         now_s = self._clock.monotonic_ns() / 1e9
         if now_s - self._acked_s < ACK_EVERY_S:
@@ -247,10 +247,10 @@ class Link:
 
 @asynccontextmanager
 async def connected(target: Target, form: str = BINARY) -> AsyncGenerator[ClientConnection]:
-    """A connection to the engine at ``target``.
+    """Open a connection to the engine at ``target`` for the duration of the context.
 
     Raises:
-        NotFound: see ``connecting``; or it has another certificate than the one that was pinned.
+        NotFound: See ``connecting``. Also raised if the certificate is not the pinned one.
     """
     try:
         async with connecting(target, form) as connection:
@@ -265,10 +265,10 @@ async def connected(target: Target, form: str = BINARY) -> AsyncGenerator[Client
 
 
 def connecting(target: Target, form: str = BINARY) -> connect:
-    """A connection to the engine at ``target``, not open yet.
+    """Prepare a connection to the engine at ``target`` without opening it.
 
     Raises:
-        NotFound: the address would show the token to a network, or there is nobody to trust.
+        NotFound: The address would expose the token, or the trusted certificate is unusable.
     """
     check_address(target.url)
     return connect(
@@ -298,10 +298,10 @@ def _trust(target: Target) -> ssl.SSLContext | None:
 
 
 def check_address(url: str) -> None:
-    """Refuse an address that would carry the token over a network in the clear.
+    """Reject an address that would send the token unencrypted over a network.
 
     Raises:
-        NotFound: not a WebSocket address, or ``ws://`` to another machine.
+        NotFound: The address is not a WebSocket URL, or uses ``ws://`` for a remote host.
     """
     try:
         parts = urlsplit(url)
@@ -318,13 +318,13 @@ def check_address(url: str) -> None:
 
 
 def _reason(refused: InvalidStatus) -> str:
-    """What the engine said; nothing where a terminal would obey it."""
+    """Return the engine's rejection message, or an empty string if it has control characters."""
     said = (refused.response.body or b"")[:MAX_REASON].decode(errors="replace").strip()
     return said if said.isprintable() else ""
 
 
 def said_plainly(error: Exception) -> str:
-    """Why there is no connection, in words."""
+    """Return a readable explanation of a connection error."""
     match error:
         case InvalidStatus() if _reason(error) == KEY_COUNTS_NOT:
             return "your key counts no more"

@@ -1,4 +1,4 @@
-"""The sockets that screens connect to: one on loopback, and one for everybody else, with TLS."""
+"""The stream's listening sockets: one on loopback, and one with TLS for remote clients."""
 
 import asyncio
 import resource
@@ -12,30 +12,30 @@ from engine.stream.peer import Peer
 from engine.stream.tls import server_context
 
 BACKLOG = 4096
-"""Connections that the kernel keeps for us: all screens of a restarted engine come at once."""
+"""Size of the kernel's accept queue. It is large because all clients reconnect after a restart."""
 ACCEPTED_AT_ONCE = 4
-"""Of them, so many are taken before anybody else gets his turn."""
+"""Number of connections accepted per event loop iteration."""
 
 
 @asynccontextmanager
 async def listening(
     listen: Listen, peer: Callable[[ssl.SSLContext | None], Peer], port: int = 0
 ) -> AsyncGenerator[tuple[str, str]]:
-    """Accept connections until the context is left.
+    """Accept connections for the duration of the context.
 
     Args:
-        listen: where, and with which certificate.
-        peer: makes what serves one connection; it is given what encrypts it.
-        port: on loopback, where ``listen`` names none.
+        listen: The listen address and the TLS certificate.
+        peer: Creates the handler of one connection from its TLS context, if any.
+        port: The loopback port to use if TLS is off. If 0, the port in ``listen`` is used.
 
     Yields:
-        The address for this machine, and the one for others; the latter is empty without TLS.
+        The local address and the remote address. The latter is empty without TLS.
 
     Raises:
-        Malformed: the stream would leave this machine in the clear, or TLS cannot be set up.
+        Malformed: A non-loopback address has no TLS, or TLS cannot be set up.
     """
     listen.check()
-    # Many systems let a process open 1024 files unless it asks for what it may have.
+    # Raise the open file limit to the hard limit, because many systems default to 1024.
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     context = server_context(listen) if listen.tls else None
@@ -54,11 +54,11 @@ async def listening(
 async def listening_outside(
     listen: Listen, peer: Callable[[ssl.SSLContext | None], Peer]
 ) -> tuple[asyncio.Server, str]:
-    """Accept connections of other machines from now on; the server, and the address for them.
+    """Start accepting remote connections, and return the server and its URL.
 
     Raises:
         Malformed: TLS cannot be set up.
-        OSError: that address is not this machine's, or somebody listens there.
+        OSError: The address is not local or is already in use.
     """
     listen.check()
     return await _serve_others(listen, peer, server_context(listen))
@@ -78,11 +78,11 @@ async def _serve(
     peer: Callable[[ssl.SSLContext | None], Peer],
     context: ssl.SSLContext | None,
 ) -> tuple[asyncio.Server, int]:
-    """A server there, and the port that it got."""
+    """Start a server at ``host`` and ``port``, and return it with its actual port."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     raw = socket.create_server((host, port), family=family, backlog=BACKLOG)
     server = await asyncio.get_running_loop().create_server(
         lambda: peer(context), sock=raw, backlog=ACCEPTED_AT_ONCE
     )
-    raw.listen(BACKLOG)  # The event loop has made it as short as its own turn.
+    raw.listen(BACKLOG)  # asyncio has shrunk the backlog to the accept batch size.
     return server, int(raw.getsockname()[1])

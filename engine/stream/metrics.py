@@ -1,4 +1,4 @@
-"""The engine's own figures in the text format of Prometheus."""
+"""The engine's own metrics in the Prometheus text format."""
 
 import resource
 from collections.abc import Iterable
@@ -8,17 +8,17 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class Metric(NamedTuple):
-    """One figure."""
+    """One metric with its value, help text and type."""
 
     name: str
     value: float
     meaning: str
     kind: str = "gauge"
-    """``gauge``, or ``counter`` for what only grows."""
+    """The Prometheus metric type: ``gauge`` or ``counter``."""
 
 
 def exposition(metrics: Iterable[Metric]) -> str:
-    """What a scrape answers."""
+    """Format ``metrics`` as the body of a Prometheus scrape response."""
     lines = []
     for metric in metrics:
         name = f"controlroom_{metric.name}"
@@ -31,7 +31,7 @@ def exposition(metrics: Iterable[Metric]) -> str:
 
 
 def of_process() -> Iterable[Metric]:
-    """What this process has cost so far."""
+    """Yield the CPU time and the peak memory usage of this process."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     yield Metric(
         "cpu_seconds_total",

@@ -1,7 +1,7 @@
-"""Orders that are not for the log, and how they are taken in: each once, from operators only.
+"""Verification of the operator commands that bypass the consensus log (deployments and drills).
 
-An order is good for the cluster it was signed for, under its author's key, for a minute, and once:
-its number must be higher than that of the last one.
+A command must be signed by an operator for this cluster, and is valid for one minute. To prevent
+replays, its counter must be higher than that of its author's previous command.
 """
 
 from typing import TypeVar
@@ -16,13 +16,13 @@ from engine.vocabulary import AuthorId, Signed
 __all__ = ["HOLDS_MS", "OrderIntake"]
 
 HOLDS_MS = 60_000
-"""An order that is older was held back by somebody."""
+"""Lifetime of a command. An older one is assumed to have been delayed on purpose."""
 
 AnOrder = TypeVar("AnOrder", DeployOrder, DrillOrder)
 
 
 class OrderIntake:
-    """Takes orders in: each once, and only from an operator of this cluster."""
+    """Verifier that accepts each command only once, and only from an operator of this cluster."""
 
     def __init__(self, genesis: Genesis, verifier: Verifier) -> None:
         self._genesis = genesis
@@ -30,20 +30,20 @@ class OrderIntake:
         self._last: dict[AuthorId, int] = {}
 
     def follow(self, constitution: Genesis) -> None:
-        """Go by whose keys count from now on."""
+        """Use the operator keys in the epoch configuration ``constitution`` from now on."""
         self._genesis = constitution
 
     def take(self, payload: bytes, seen: str, now_ms: int) -> DeployOrder:
-        """The order about a deployment in ``payload``.
+        """Verify and return the deployment command in ``payload``.
 
         Args:
-            payload: an encoded ``Signed``.
-            seen: the digest that the screen says was shown.
-            now_ms: Unix milliseconds.
+            payload: An encoded ``Signed``.
+            seen: The digest of the plan that the client reports as displayed.
+            now_ms: The current time in Unix milliseconds.
 
         Raises:
-            Malformed: it is none, not signed by an operator, for another cluster, too old, a
-                repetition, or about another plan than was shown.
+            Malformed: The command is invalid, not signed by an operator, for another cluster,
+                expired, replayed, or for a plan other than the displayed one.
         """
         order = self._checked(payload, DeployOrder, Domain.DEPLOYMENT, now_ms)
         if order.verb is DeployVerb.APPROVE and (not order.plan or order.plan != seen):
@@ -52,11 +52,11 @@ class OrderIntake:
         return order
 
     def take_drill(self, payload: bytes, now_ms: int) -> DrillOrder:
-        """The order of a drill in ``payload``, an encoded ``Signed``, at Unix time ``now_ms``.
+        """Verify and return the drill command in ``payload``, an encoded ``Signed``.
 
         Raises:
-            Malformed: it is none, not signed by an operator, for another cluster, too old, or a
-                repetition.
+            Malformed: The command is invalid, not signed by an operator, for another cluster,
+                expired at the Unix time ``now_ms``, or replayed.
         """
         order = self._checked(payload, DrillOrder, Domain.DRILL, now_ms)
         self._last[order.author] = order.counter

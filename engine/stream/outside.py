@@ -1,7 +1,8 @@
-"""Where people of other machines are let in: an operator says so in a file of the run, also while the engine runs.
+"""The listener for remote clients, configured by a file in the data directory, even at runtime.
 
-The engine tells in another file where that is now, and how it is known there. Without a certificate of
-the user's it makes its own, whose fingerprint goes along with each invitation.
+The engine writes the actual address and its certificate's fingerprint to a second file. If the user
+supplies no certificate, the engine creates a self-signed one, whose fingerprint is included in each
+invitation.
 """
 
 import asyncio
@@ -25,47 +26,47 @@ __all__ = ["Outside", "let_others_in", "listen_at", "outside_of"]
 
 LOOK_EVERY_S = 0.5
 TRY_EVERY_S = 5.0
-"""Between two tries to open a port at an address that cannot be had."""
+"""Interval between attempts to listen on an address that is unavailable."""
 MAX_BYTES = 4_096
-"""Of either file: an address and a fingerprint."""
+"""Maximum size of either file. They hold only an address and a fingerprint."""
 log = structlog.get_logger()
 
 
 class Outside(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Where an engine lets others in."""
+    """The status of an engine's listener for remote clients."""
 
     url: str = ""
-    """Empty: nowhere."""
+    """The listener's URL, or an empty string if the engine accepts no remote clients."""
     fingerprint: bytes = b""
-    """SHA-256 of its certificate."""
+    """SHA-256 of the engine's certificate."""
     asked: str = ""
-    """The address that was asked for; empty where the engine was started with it."""
+    """The requested address. Empty if the address was given when the engine started."""
     why: str = ""
-    """Why it is not let in there."""
+    """The reason why the engine cannot listen at the requested address."""
 
 
 class Opening(Protocol):
-    """Who opens the port."""
+    """The interface for opening and closing the listener for remote clients."""
 
     tls_address: str
 
     async def let_in(self, listen: Listen) -> None:
-        """Serve other machines at ``listen``."""
+        """Start listening for remote clients at ``listen``."""
 
     def shut_out(self) -> None:
-        """Do so no more."""
+        """Stop listening for remote clients."""
 
 
 async def let_others_in(paths: RunPaths, listen: Listen, door: Opening) -> None:
-    """Let others in where the run's file says so; until cancelled."""
+    """Keep the remote listener at the address in the data directory's file, until cancelled."""
     if listen.certificate is not None:
         _tell(paths, Outside(door.tls_address, fingerprint_of(read_pem(listen.certificate))))
-        return  # Whoever started the engine has said where.
+        return  # The address was fixed when the engine started.
     known: str | None = None
     now, again_s = Outside(), 0.0
     while True:
         asked = _asked(paths.stream_listen)
-        # After a boot the address may come later than the engine.
+        # Retry, because after a reboot the network address may come up later than the engine.
         if asked != known or (now.why and time.monotonic() >= again_s):
             before, now = now, await _opened(paths, asked, listen, door)
             if now.why and (asked != known or now != before):
@@ -77,7 +78,7 @@ async def let_others_in(paths: RunPaths, listen: Listen, door: Opening) -> None:
 
 
 async def _opened(paths: RunPaths, asked: str, listen: Listen, door: Opening) -> Outside:
-    """Open ``door`` at the address that was ``asked`` for."""
+    """Make ``door`` listen at the address ``asked``, or close it if empty, and return the status."""
     if not asked:
         door.shut_out()
         return Outside()
@@ -90,7 +91,7 @@ async def _opened(paths: RunPaths, asked: str, listen: Listen, door: Opening) ->
         await door.let_in(there)
         print_of = fingerprint_of(read_pem(certificate))
     except (OSError, ValueError) as error:
-        # asyncio adds to the system's words what was tried, which stands before them already.
+        # Use only the OS error text. asyncio's message repeats the address, which is shown anyway.
         number = error.errno if isinstance(error, OSError) else None
         why = str(error) if number is None else os.strerror(number)
         return Outside(asked=asked, why=why)
@@ -99,12 +100,12 @@ async def _opened(paths: RunPaths, asked: str, listen: Listen, door: Opening) ->
 
 
 def listen_at(paths: RunPaths, address: str) -> None:
-    """Have the engine of the run at ``paths`` let others in at ``address``, from now on."""
+    """Ask the engine of the instance at ``paths`` to accept remote clients at ``address``."""
     replace_file(paths.stream_listen, address + "\n", mode=PRIVATE)
 
 
 def outside_of(paths: RunPaths) -> Outside:
-    """Where the engine of the run at ``paths`` lets others in now."""
+    """Return the current status of the remote listener of the instance at ``paths``."""
     try:
         data = bytes_in(paths.stream_outside, MAX_BYTES, "start the engine anew")
         return msgspec.json.decode(data, type=Outside)
@@ -123,5 +124,5 @@ def _tell(paths: RunPaths, outside: Outside) -> None:
     try:
         replace_file(paths.stream_outside, msgspec.json.encode(outside), mode=PRIVATE)
     except OSError as error:
-        # A full disk keeps nobody out who knows the way.
+        # A full disk must not lock out clients that already know the address.
         log.warning("way_in_not_told", why=str(error))

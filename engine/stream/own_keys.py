@@ -1,7 +1,8 @@
-"""Who comes with a key of his own: he shows no secret, but signs who he is and when (pure).
+"""Key-based authentication: a client signs its name and the time, and sends no secret. No I/O.
 
-Which keys count, the log says. So nothing has to be issued or taken back here: whoever is dismissed there
-has lost his way in. A one-time key lets him in too, for nothing but putting a person's own in its place.
+The consensus log defines which keys are valid, so no tokens have to be issued or revoked here.
+Revoking a key in the log also ends its access to the stream. A one-time key is admitted too, but
+only to register the user's own key in its place.
 """
 
 import base64
@@ -23,42 +24,42 @@ BEGINS = "k1."
 KEY_COUNTS_NOT = "this key does not count here, or no more"
 SIGNED_ELSEWHERE = "signed for another cluster"
 FRESH_MS = 60_000
-"""What was signed longer ago opens nothing: whoever saw it cannot use it tomorrow."""
+"""Maximum age of a signed token, so that an intercepted token cannot be reused later."""
 
 
 def nobody(_name: str) -> bytes:
-    """No machine is awaited."""
+    """Return an empty key. This is the default lookup, for when no machine is expected to join."""
     return b""
 
 
 class Caller(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What a person signs to be let in."""
+    """The data that a client signs to authenticate."""
 
     cluster: Digest
     name: AuthorId
     at_ms: int
-    """By his own clock, Unix milliseconds."""
+    """The signing time by the client's clock, in Unix milliseconds."""
 
 
 class CountsNot(Malformed):
-    """The key is nobody's who may come in."""
+    """The key does not belong to anyone who may connect."""
 
 
 class Keyed(Grant, frozen=True):
-    """What a person's own key gives him, for as long as the log has it."""
+    """A grant based on a client's own key. It is valid as long as the log lists that key."""
 
     public_key: bytes = b""
 
 
 def signed_token(name: AuthorId, cluster: Digest, signer: Signer, now_ms: int) -> str:
-    """What ``name`` shows to be let in now."""
+    """Return a short-lived token that authenticates ``name`` with a signature."""
     payload = encode(Caller(cluster, name, now_ms))
     signed = encode(Signed(payload, signer.sign(Domain.STREAM, payload)))
     return BEGINS + base64.urlsafe_b64encode(signed).rstrip(b"=").decode()
 
 
 def is_signed(shown: str) -> bool:
-    """Whether ``shown`` is somebody's own signature, and not a token that was issued to him."""
+    """Check whether the token ``shown`` is a client's own signature rather than an issued token."""
     return shown.startswith(BEGINS)
 
 
@@ -69,11 +70,14 @@ def admitted(
     now_ms: int,
     awaited: Callable[[str], bytes] = nobody,
 ) -> Keyed:
-    """What the signature ``shown`` gives under ``constitution``; ``awaited`` has one-time keys of machines.
+    """Verify the signed token ``shown`` against the epoch configuration, and return its grant.
+
+    ``awaited`` looks up the one-time keys of machines that are expected to join.
 
     Raises:
-        CountsNot: nothing: the key is not known, or no more.
-        Malformed: nothing; the message says why, to whoever holds a key that counts.
+        CountsNot: The key is unknown or was revoked.
+        Malformed: The token is invalid, for another cluster or not fresh. Details are given only to
+            holders of a valid key.
     """
     if len(shown) > MAX_TOKEN:
         raise Malformed("this is no signature of a person")
@@ -98,7 +102,7 @@ def admitted(
 def key_of(
     name: str, constitution: Genesis, awaited: Callable[[str], bytes] = nobody
 ) -> tuple[bytes, Scope]:
-    """The key by which the person or the place ``name`` is known now, and what it opens; empty for nobody."""
+    """Return the public key and scope of the user or node ``name``. The key is empty if unknown."""
     author = AuthorId(name)
     if author in constitution.operators:
         return constitution.operators[author], Scope.OPERATOR

@@ -1,4 +1,4 @@
-"""How often a client is served, and what becomes of one that is too slow (pure: time is handed in)."""
+"""Each client's update rate, and the handling of slow clients. No I/O; the time is passed in."""
 
 from collections import deque
 from enum import Enum
@@ -6,18 +6,18 @@ from enum import Enum
 from engine.stream.wire import CLASSES
 
 DEMOTE_S = 2.0
-"""A client that has taken nothing for so long gets fewer updates."""
+"""Stall duration after which a client is moved to a lower update rate."""
 EVICT_S = 10.0
-"""A client that has taken nothing for so long is cut off; it can come back."""
+"""Stall duration after which a client is disconnected. It may reconnect."""
 PROMOTE_S = 30.0
-"""After so long without trouble it gets the rate that it asked for, step by step."""
+"""Time without problems after which a client moves one step back towards its requested rate."""
 ACK_S = 3.0
-"""A client that has not said for so long what it shows is slow, whatever the kernel took for it."""
+"""Time without an acknowledgement after which a client counts as slow, even if writes succeed."""
 MAX_DEMOTIONS_A_MINUTE = 3
 
 
 class Verdict(Enum):
-    """What to do with a client now."""
+    """The decision on a client's rate: keep, demote, promote or disconnect."""
 
     KEEP = "keep"
     DEMOTED = "demoted"
@@ -26,25 +26,25 @@ class Verdict(Enum):
 
 
 def class_for(hz: int) -> int:
-    """The fastest class that is not faster than ``hz``; the slowest one for anything below."""
+    """Return the fastest rate class that does not exceed ``hz``, or else the slowest class."""
     return next((rate for rate in CLASSES if rate <= hz), CLASSES[-1])
 
 
 class Pace:
-    """One client's class, and its record."""
+    """One client's rate class and its history of stalls and demotions."""
 
     __slots__ = ("_calm_since", "_demotions", "_stalled_since", "acked", "hz", "wanted")
 
     def __init__(self, hz: int, now_s: float) -> None:
         self.wanted = self.hz = class_for(hz)
         self.acked = now_s
-        """When it last said what it shows."""
+        """Time of the client's last acknowledgement."""
         self._stalled_since: float | None = None
         self._calm_since = now_s
         self._demotions: deque[float] | None = None
 
     def stalled(self, now_s: float) -> Verdict:
-        """It still has bytes waiting."""
+        """Record that the client still has unsent data, and return what to do with it."""
         if self._stalled_since is None:
             self._stalled_since = self._calm_since = now_s
             return Verdict.KEEP
@@ -55,10 +55,11 @@ class Pace:
         return Verdict.KEEP
 
     def drained(self, now_s: float) -> Verdict:
-        """It has taken everything."""
+        """Record that the client has no unsent data, and return what to do with it."""
         self._stalled_since = None
         if now_s - self.acked > ACK_S and now_s - self._calm_since > ACK_S:
-            # Kernel buffers may hide it, but never for longer than until it stalls: no eviction.
+            # Only demote. If kernel buffers are hiding a stall, the client is evicted once they
+            # fill up.
             return self._lower(now_s)
         if self.hz != self.wanted and now_s - self._calm_since > PROMOTE_S:
             self._calm_since = now_s
@@ -67,7 +68,7 @@ class Pace:
         return Verdict.KEEP
 
     def begin_anew(self, now_s: float) -> None:
-        """Hold nothing against it that happened before: nobody could look."""
+        """Reset the timers after the server was suspended, so that the client is not blamed for it."""
         self.acked = self._calm_since = now_s
         if self._stalled_since is not None:
             self._stalled_since = now_s
@@ -89,7 +90,7 @@ class Pace:
 
 
 class TokenBucket:
-    """Lets ``burst`` through at once, and ``rate`` a second after that."""
+    """Rate limiter that allows a burst of ``burst`` events and then ``rate`` events per second."""
 
     __slots__ = ("_burst", "_level", "_rate", "_seen_s")
 
@@ -98,7 +99,7 @@ class TokenBucket:
         self._level, self._seen_s = burst, now_s
 
     def take(self, now_s: float) -> bool:
-        """Whether one more may pass."""
+        """Take one token if available, and return whether the event is allowed."""
         self._level = min(self._burst, self._level + (now_s - self._seen_s) * self._rate)
         self._seen_s = now_s
         if self._level < 1:

@@ -1,4 +1,4 @@
-"""Incidents of the past as lists have them, and how one is looked for (pure)."""
+"""Summaries of past incidents for lists, and the filter for searching them. No I/O."""
 
 from collections.abc import Sequence
 from typing import Protocol
@@ -10,67 +10,67 @@ from engine.stream.state import Row
 from engine.vocabulary import FaultKind
 
 NOTHING_DONE = "the swarm did nothing"
-"""Said where no repair is known: people may have done much, and not have written it down."""
+"""Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
 
 
 class PastIncident(Row, frozen=True):
-    """One incident of a ledger, open ones included."""
+    """Summary of one incident in a ledger. The incident may still be open."""
 
     key: str
     title: str
-    """What was wrong, in a few words."""
+    """A short description of the problem."""
     status: str
     opened_ms: int
-    """Unix milliseconds of the first agent's word."""
+    """Time of the first agent's report, in Unix milliseconds."""
     closed_ms: int = 0
-    """0 while it is open."""
+    """Time at which the incident was closed, or 0 while it is open."""
     service: str = ""
-    """The suspected one; empty where nothing was found."""
+    """The suspected root-cause service, or an empty string if none was found."""
     kind: str = ""
-    """What kind of fault was suspected."""
+    """The suspected kind of fault."""
     services: tuple[str, ...] = ()
-    """All that had to do with it."""
+    """All services involved in the incident."""
     repair: str = ""
-    """What was done, in words; empty for nothing."""
+    """Description of the action taken, or an empty string if there was none."""
     words: tuple[str, ...] = ()
-    """What people said of it, and log lines that spoke against the suspect."""
+    """Operators' notes, and the log lines that were evidence against the suspected service."""
     told: str = ""
-    """What its log said is wrong, where that is more exact than ``kind``."""
+    """The problem according to the service's log, if that is more specific than ``kind``."""
     noted: str = ""
-    """What people wrote last."""
+    """The most recent note by an operator."""
     is_sure: bool = False
-    """Whether its cause may be told as a fact."""
+    """Whether the cause is certain enough to be stated as a fact."""
     times_observed: bool = False
     """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
 
     @property
     def done(self) -> str:
-        """What was done, or what people wrote where no deed is known."""
+        """Description of the action taken or, if none is recorded, the latest operator note."""
         return self.repair or (f"people wrote: “{self.noted}”" if self.noted else NOTHING_DONE)
 
     @property
     def is_vague(self) -> bool:
-        """Whether it names no cause, only that requests fail."""
+        """Whether the incident names no cause beyond failing requests."""
         return not self.service or self.kind == FaultKind.ERRORS
 
     @property
     def number(self) -> str:
-        """What is unique in its key."""
+        """The incident's number, which is the unique part of its key."""
         return self.key.rpartition("#")[2]
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """What somebody looks for; all of it has to fit."""
+    """Search criteria for past incidents. An incident must match all of them."""
 
     words: tuple[str, ...] = ()
-    """Each stands somewhere in it, in upper or lower case."""
+    """Search terms, each of which must occur in the incident. Case is ignored."""
     service: str = ""
     kind: str = ""
     since_ms: int = 0
-    """It was open then, or opened later."""
+    """Match only incidents that were open at this time or were opened later."""
 
     def fits(self, it: PastIncident) -> bool:
-        """Whether ``it`` is one that is looked for."""
+        """Check whether the incident ``it`` matches all criteria."""
         if self.service and self.service not in it.services:
             return False
         if self.kind and self.kind != it.kind:
@@ -86,32 +86,32 @@ class Wanted(msgspec.Struct, frozen=True):
 
 
 class PastIncidents(Protocol):
-    """The incidents of one ledger, for a screen; each call reads files and may take seconds."""
+    """Read access to a ledger's incidents for UI clients. Each call reads files and may take seconds."""
 
     def all(self, progress: Progress) -> Sequence[PastIncident]:
-        """Every one up to now, the newest first.
+        """Return all incidents, newest first.
 
         Raises:
-            Malformed: the ledger cannot be used; names file and remedy.
+            Malformed: The ledger is unusable. The message names the file and the fix.
         """
         ...
 
     def replay(self, key: str) -> Recording:
-        """What screens showed of one, moment by moment.
+        """Return a recording of the displayed states during the incident ``key``.
 
         Raises:
-            Malformed: the ledger cannot be used.
+            Malformed: The ledger is unusable.
         """
         ...
 
     def story(self, key: str, width: int) -> str:
-        """Its postmortem as plain text, in lines of ``width``.
+        """Return the incident's postmortem as plain text, wrapped to ``width``.
 
         Raises:
-            Malformed: the ledger cannot be used.
+            Malformed: The ledger is unusable.
         """
         ...
 
     def close(self) -> None:
-        """Let go of the files."""
+        """Close the ledger's files."""
         ...

@@ -1,9 +1,8 @@
-"""One connection from its first byte to its last: handshake, frames in, frames out, deadlines.
+"""One server-side WebSocket connection: handshake, frame input and output, and deadlines.
 
-The protocol itself is the library's (``websockets.server``, without I/O); this is the thin shell that
-carries bytes to it and back. It has no task and no queue of its own: what a client says is taken at
-once, so that ten thousand of them are ten thousand small objects, and nothing is read that is not
-also dealt with.
+The sans-I/O ``websockets.server`` implements the protocol, and this module moves bytes to and from
+it. A connection has no task and no queue, and all input is handled as soon as it is read. Ten
+thousand clients are therefore only ten thousand small objects.
 """
 
 import asyncio
@@ -25,58 +24,58 @@ from engine.stream.tls import Tls
 from engine.stream.wire import BINARY, JSON, MAX_UPSTREAM_BYTES
 
 OPEN_S = 5.0
-"""A client that has not finished the handshakes by then is cut off."""
+"""Time within which a client must finish the TLS and WebSocket handshakes."""
 CLOSE_S = 1.0
-"""How long a client may take to hear that it is closed."""
+"""Time within which a client must complete the closing handshake."""
 READ_BYTES = 512
-"""Taken at once: of the smallest frames 85, or 1 ms of work; nobody keeps the loop for longer."""
+"""Bytes read at once: up to 85 minimal frames or 1 ms of work, so no client blocks the loop longer."""
 MAX_REASON = 120
-"""Bytes of a closing reason: a control frame holds 125 (RFC 6455, section 5.5)."""
+"""Maximum length in bytes of a close reason. A control frame holds 125 (RFC 6455, section 5.5)."""
 
 _DATA = frozenset({Opcode.TEXT, Opcode.BINARY, Opcode.CONT})
 _buffer = memoryview(bytearray(READ_BYTES))
-"""One for all: whatever lands in it is dealt with before the next read."""
+"""Read buffer shared by all connections. Its content is processed before the next read."""
 
 
 class Served(Protocol):
-    """Who is served through a connection; only the host knows more of him."""
+    """The part of a client's state that its connection needs. The handler owns the rest."""
 
     quiet: bool
-    """Whether frames may go straight to the socket, because nothing else was written."""
+    """Whether frames can be written directly to the socket, because nothing else was written."""
 
 
 class Host(Protocol):
-    """Who is behind the connections."""
+    """The callbacks through which the server handles its connections."""
 
     def opened(self, peer: "Peer") -> None:
-        """A connection has come up."""
+        """Handle a new connection."""
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
-        """What the client may do, or the page it gets instead."""
+        """Return the client's grant, or the HTTP response to send instead of the upgrade."""
         ...
 
     def greet(self, peer: "Peer") -> None:
-        """It was admitted: say hello."""
+        """Send the greeting to a client that was just admitted."""
 
     def heard(self, peer: "Peer", data: bytes) -> None:
-        """It has said something."""
+        """Handle one complete message from the client."""
 
     def drained(self, peer: "Peer") -> None:
-        """Whatever waited to be sent to it has left."""
+        """Handle the connection's write buffer becoming empty."""
 
     def may_say(self, peer: "Peer") -> bool:
-        """Whether one more frame of it may pass; if not, it has been closed."""
+        """Check the client's rate limit for one frame, and close the connection if it is exceeded."""
         ...
 
     def closed(self, peer: "Peer") -> None:
-        """It has gone; its descriptor may be another's from now on."""
+        """Handle a closed connection. Its file descriptor may be reused from now on."""
 
 
 class _Handshake(ServerProtocol):
-    """The library's protocol, choosing between our two forms."""
+    """The ``websockets`` server protocol, with selection of the binary or the JSON subprotocol."""
 
     def select_subprotocol(self, subprotocols: Sequence[Subprotocol]) -> Subprotocol:
-        """The first form that is offered; a browser's token, offered beside it, is no form."""
+        """Return the first supported subprotocol offered, skipping the one with a browser's token."""
         for name in subprotocols:
             if name in {BINARY, JSON}:
                 return name
@@ -84,7 +83,7 @@ class _Handshake(ServerProtocol):
 
 
 class Peer(asyncio.BufferedProtocol):
-    """One connection; ``client`` is set once it is admitted."""
+    """One server-side connection. ``client`` is set once it has been admitted."""
 
     __slots__ = (
         "_deadline",
@@ -105,44 +104,44 @@ class Peer(asyncio.BufferedProtocol):
         self._host = host
         self._protocol: ServerProtocol = _Handshake(max_size=MAX_UPSTREAM_BYTES)
         self._pieces: list[bytes] | None = None
-        """Of a message that comes in fragments; bounded, as the whole is, by the library."""
+        """The fragments of an incomplete message. The ``websockets`` library limits their total size."""
         self._deadline: asyncio.TimerHandle | None = None
         self._ended = False
-        """Whether this side has had enough: what comes now is not looked at."""
+        """Whether the server has started to close the connection and ignores further input."""
         self._said_last = False
-        """Whether the connection is closed in this direction."""
+        """Whether the server has shut down its sending side of the connection."""
         self.tls = Tls(context) if context is not None else None
         self.grant = Grant(Scope.VIEWER)
         self.client: Served | None = None
 
-    # --- what it is -------------------------------------------------------------------------------
+    # --- properties -------------------------------------------------------------------------------
 
     @property
     def form(self) -> str:
-        """The form of the protocol that it chose."""
+        """The subprotocol (binary or JSON) that the client selected."""
         return str(self._protocol.subprotocol)
 
     @property
     def writable(self) -> bool:
-        """Whether messages may be written."""
+        """Whether the connection is open for sending messages."""
         return self._protocol.state is State.OPEN and not self.transport.is_closing()
 
     # --- called by the event loop -----------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Begin."""
+        """Set up a new connection and start its handshake timeout."""
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
-        transport.set_write_buffer_limits(high=0)  # So that we are told when nothing waits.
+        transport.set_write_buffer_limits(high=0)  # Makes asyncio report an empty buffer.
         self.end_after(OPEN_S)
         self._host.opened(self)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Where the next bytes go."""
+        """Return the shared read buffer."""
         return _buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        """So many bytes have come."""
+        """Process ``nbytes`` of received data, decrypting it first under TLS."""
         data = bytes(_buffer[:nbytes])
         if self.tls is not None:
             try:
@@ -156,38 +155,38 @@ class Peer(asyncio.BufferedProtocol):
             self._receive(data[start : start + READ_BYTES])
 
     def _say_of_tls(self, tls: Tls) -> None:
-        """Send what the handshake, or its end, has to say; nothing more once this side has said its last."""
+        """Send pending TLS handshake or alert data, unless the sending side is shut down."""
         if not self._said_last:
             self.transport.write(tls.waiting())
 
     def resume_writing(self) -> None:
-        """Nothing waits to be sent any more."""
+        """Notify the handler that the write buffer is empty."""
         self._host.drained(self)
 
     def eof_received(self) -> None:
-        """The client has said its last; the transport closes itself."""
+        """Pass the client's EOF to the protocol. The transport then closes itself."""
         self._protocol.receive_eof()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The end."""
+        """Cancel the deadline and notify the handler that the connection is closed."""
         self.stay()
         self._host.closed(self)
 
-    # --- called by the host -----------------------------------------------------------------------
+    # --- called by the handler --------------------------------------------------------------------
 
     def say(self, payload: bytes, *, text: bool) -> None:
-        """Send one message, behind what waits."""
+        """Send one message after any buffered data, if the connection is open."""
         if self.writable:
             self.write(framed(payload, TEXT_OPCODE if text else BINARY_OPCODE))
 
     def write(self, frames: bytes) -> None:
-        """Send whole frames, behind what waits."""
+        """Send already encoded frames after any buffered data."""
         if self.client is not None:
             self.client.quiet = False
         self.transport.write(frames if self.tls is None else self.tls.sealed(frames))
 
     def close(self, code: int, reason: str) -> None:
-        """Say goodbye, and wait a moment for the answer."""
+        """Start the closing handshake, or abort the connection if it is not open yet."""
         self._ended = True
         if self._protocol.state is State.OPEN:
             short = reason.encode()[:MAX_REASON].decode(errors="ignore")
@@ -197,7 +196,10 @@ class Peer(asyncio.BufferedProtocol):
             self.transport.abort()
 
     def end_after(self, seconds: float, code: int = 0, reason: str = "") -> None:
-        """Close with ``code`` then, or cut off where it is 0; in place of what was planned before."""
+        """Close the connection with ``code`` after ``seconds``, or abort it then if ``code`` is 0.
+
+        This replaces any earlier deadline.
+        """
         self.stay()
         loop = asyncio.get_running_loop()
         if code:
@@ -206,16 +208,17 @@ class Peer(asyncio.BufferedProtocol):
             self._deadline = loop.call_later(seconds, self.transport.abort)
 
     def stay(self) -> None:
-        """Let it stay as long as it likes."""
+        """Cancel the connection's deadline."""
         if self._deadline is not None:
             self._deadline.cancel()
             self._deadline = None
 
-    # --- the rest ---------------------------------------------------------------------------------
+    # --- internals --------------------------------------------------------------------------------
 
     def _receive(self, data: bytes) -> None:
         while data and not self._ended:
-            # Line by line until the request is answered: nothing behind it may be answered before it.
+            # Feed the handshake line by line, so that no later data is answered before the request
+            # is.
             opening = self._protocol.state is State.CONNECTING
             end = (data.find(b"\n") + 1 or len(data)) if opening else len(data)
             self._protocol.receive_data(data[:end])
@@ -239,8 +242,8 @@ class Peer(asyncio.BufferedProtocol):
             self._host.greet(self)
 
     def _take(self, frame: Frame) -> None:
-        """Deal with one frame."""
-        # Pings count: each is answered, and who does not read the answers fills our memory.
+        """Handle one WebSocket frame, and pass each complete message to the handler."""
+        # Pings count towards the rate limit, because unread pongs would fill the server's memory.
         if not self._host.may_say(self) or frame.opcode not in _DATA:
             return
         data = bytes(frame.data)
@@ -254,18 +257,19 @@ class Peer(asyncio.BufferedProtocol):
             self._host.heard(self, data)
 
     def _flush(self) -> None:
-        """Write what the protocol has to say."""
+        """Write the protocol's pending output to the transport."""
         for data in self._protocol.data_to_send():
             if self.transport.is_closing():
                 return
             if data:
                 self.write(data)
                 continue
-            # Half-closed, so that what is still under way to us does not reset what we have said.
+            # Half-close, so that data still in transit to us does not cause a reset that discards
+            # our output.
             if self.tls is not None:
                 self.transport.write(self.tls.ended())
             self._said_last = True
-            with suppress(OSError):  # It has gone already.
+            with suppress(OSError):  # The client has already disconnected.
                 self.transport.write_eof()
         if self._protocol.close_expected():
             self.end_after(CLOSE_S)

@@ -1,8 +1,9 @@
-"""What the engine has published, kept for a while, and the frames it becomes (pure).
+"""Buffers of recently published states and events, and their encoding into frames. No I/O.
 
-A state gets a number when it is first sent. The newest ``RING`` of them are kept, rows shared, so
-that whoever stands on one of them is brought forward by one merged delta; events are kept in one
-ring for all, each client has its own cursor. Whatever two clients need alike is encoded once.
+A state gets a sequence number when it is first sent. The newest ``RING`` states are kept, sharing
+their rows, so that a client at any of them can catch up with one merged delta. Events are kept in
+one shared ring buffer, with a cursor per client. Frames that several clients need are encoded only
+once.
 """
 
 from collections import deque
@@ -23,49 +24,49 @@ from engine.stream.state import ScreenState
 from engine.stream.wire import Event, Events, EventsLost, Lane, Resume, Snapshot
 
 RING = 256
-"""States that a client may come back to: 12 s at 20 a second."""
+"""Number of states from which a client can resume: 12 s at 20 per second."""
 EVENTS_RING = 65_536
 EVENTS_A_FRAME = 512
-"""So that a frame stays well below the send buffer of a few ticks."""
+"""Maximum number of events per frame, which keeps a frame well below the send buffer's size."""
 HEARTBEAT_S = 1.0
-"""When only the time has changed, one update in this time is enough."""
+"""Interval between updates while nothing but the timestamp changes."""
 NOWHERE = -1
-"""Stands for the number of a state that a client does not have."""
+"""Sequence number that marks a client as having no state."""
 
 
 class EventRing:
-    """The newest events, numbered from 1."""
+    """Ring buffer of the newest events, numbered from 1."""
 
     def __init__(self, size: int = EVENTS_RING) -> None:
         self._events: deque[Event] = deque(maxlen=size)
         self.last = 0
 
     def extend(self, events: Iterable[Event]) -> None:
-        """Append ``events``; the oldest leave."""
+        """Append ``events``, dropping the oldest ones if the buffer is full."""
         for event in events:
             self._events.append(event)
             self.last += 1
 
     @property
     def first(self) -> int:
-        """Number of the oldest one that is kept."""
+        """Number of the oldest event in the buffer."""
         return self.last - len(self._events) + 1
 
     def after(self, number: int, limit: int) -> list[Event]:
-        """Up to ``limit`` events that follow event ``number``, which must still be near."""
+        """Return up to ``limit`` events after event ``number``. The next event must still be buffered."""
         skip = number + 1 - self.first
         return list(islice(self._events, skip, skip + limit))
 
 
 class Cursor(msgspec.Struct, frozen=True):
-    """What a client stands on; all that took the same frames share one."""
+    """A client's position: its last state and event. Clients that got the same frames share one."""
 
     seq: int = NOWHERE
     eseq: int = 0
 
 
 class Publication:
-    """Numbers states and events, and makes the frames that bring a cursor up to date."""
+    """Store that numbers states and events and builds the frames that bring a cursor up to date."""
 
     def __init__(self, epoch: int) -> None:
         self.current = Snapshot(epoch, 0, ScreenState())
@@ -77,24 +78,27 @@ class Publication:
         self._ready: dict[tuple[str, Sequence[Lane], Cursor, int], tuple[bytes, Cursor]] = {}
         self._payloads: dict[str, bytes] = {}
         self.encoded = 0
-        """Bundles that were made; all others were found ready."""
+        """Number of frame bundles that were encoded instead of found in the cache."""
 
     def offer(self, state: ScreenState) -> None:
-        """The newest state; what was offered before and not sent is forgotten."""
+        """Set the next state to publish, replacing any state that has not been committed yet."""
         self._next = state
 
     def happened(self, events: Iterable[Event]) -> None:
-        """Append events to the lanes."""
+        """Append ``events`` to the event buffer."""
         self.events.extend(events)
         self._ready.clear()
 
     @property
     def waiting(self) -> bool:
-        """Whether a state was offered that has no number yet."""
+        """Whether an offered state has not been committed yet."""
         return self._next is not None
 
     def commit(self, now_s: float, t_ns: int) -> bool:
-        """Give the offered state its number, unless it says nothing new yet."""
+        """Number and store the offered state, and return whether it was committed.
+
+        A state in which only the time has changed is held back until the next heartbeat.
+        """
         if self._next is None:
             return False
         late = now_s - self._committed_s >= HEARTBEAT_S * 0.9
@@ -110,7 +114,7 @@ class Publication:
         return True
 
     def cursor(self, resume: Resume | None) -> Cursor:
-        """Where a client stands that says what it still has."""
+        """Return the starting cursor for a client, from its resume position if it has one."""
         if resume is None:
             return Cursor(NOWHERE, self.events.last)
         if resume.epoch != self.current.epoch:
@@ -119,19 +123,19 @@ class Publication:
         return Cursor(seq, max(0, min(resume.eseq, self.events.last)))
 
     def is_current(self, cursor: Cursor, lanes: Sequence[Lane]) -> bool:
-        """Whether there is nothing to send to this client."""
+        """Check whether a client at ``cursor`` has received the newest state and all its events."""
         return cursor.seq == self.current.seq and (not lanes or cursor.eseq == self.events.last)
 
     def bundle(
         self, form: str, lanes: Sequence[Lane], cursor: Cursor, skipped: int = 0
     ) -> tuple[bytes, Cursor]:
-        """The frames that bring ``cursor`` forward, in one piece, and where they lead.
+        """Return the concatenated frames that advance ``cursor``, and the resulting cursor.
 
         Args:
-            form: of the protocol.
-            lanes: those that the client wants.
-            cursor: what it stands on.
-            skipped: how many states it was too slow for: not a delta but a snapshot then.
+            form: The client's subprotocol (binary or JSON).
+            lanes: The event lanes that the client subscribed to.
+            cursor: The client's current position.
+            skipped: Number of states that the client was too slow for. If not 0, it gets a snapshot.
         """
         key = (form, lanes, cursor, skipped)
         found = self._ready.get(key)
@@ -150,7 +154,8 @@ class Publication:
         old = None if skipped else self._ring.get(cursor.seq)
         if old is not None:
             delta = delta_frame(form, old, current, self._t_ns)
-            # One step is what everybody gets; only a merged one may be longer than all of it.
+            # Always send a single-step delta. Send a merged one only if it is smaller than a
+            # snapshot.
             if old.seq + 1 == current.seq or len(delta) < len(self._snapshot(form, 0)):
                 return delta
         return self._snapshot(form, skipped)

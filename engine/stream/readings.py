@@ -1,8 +1,8 @@
-"""Commands that only read a run, as somebody on another machine may have its engine run them (pure).
+"""The allowlist of read-only CLI commands that a remote user may run on the engine. No I/O.
 
-Their words come from far away and end in the arguments of a process. So each option is named here, none may
-name a file, and what is not named is refused: on the machine of who asks, which can say what to do instead,
-and again where it counts.
+The remote input becomes the arguments of a process. Every allowed option is therefore listed here,
+none may name a file, and all others are rejected. The check runs on the client, which can suggest
+an alternative, and again on the engine, where it is enforced.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,14 +11,14 @@ from datetime import timedelta
 __all__ = ["ASKED_FROM", "objection_to", "readings_in", "zone_name"]
 
 ASKED_FROM = "IC_COLUMNS"
-"""In the environment of such a command: how wide the terminal is from which somebody asks."""
+"""Environment variable that passes the remote user's terminal width to the command."""
 MOST_WORDS = 64
 MOST_CHARACTERS = 4_000
-"""Of all words: a long question."""
+"""Maximum total length of all arguments, which is enough for a long question."""
 _ANY = "any"
 _FLAG = ""
 _STDOUT = "-"
-"""What stands for standard output in the place of a file."""
+"""The file argument that means standard output."""
 _FIND = {"--service": _ANY, "--kind": _ANY}
 READINGS: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("ask",): {
@@ -40,11 +40,11 @@ READINGS: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("report",): {"--day": _FLAG, "--format": _ANY, "--since": _ANY, "--week": _FLAG},
     ("runbook",): {**_FIND, "--json": _FLAG, "--most": _ANY},
 }
-"""By command, its options and what each takes."""
+"""The allowed options of each command, and the kind of value that each option takes."""
 
 
 def readings_in(arguments: Sequence[str]) -> tuple[str, ...]:
-    """What is to be run there, of the ``arguments`` that were typed here: without which engine is meant."""
+    """Return the ``arguments`` to send to the engine, without ``--connect`` and ``--traceback``."""
     words, rest = [], iter(arguments)
     for word in rest:
         if word == "--connect":
@@ -55,7 +55,7 @@ def readings_in(arguments: Sequence[str]) -> tuple[str, ...]:
 
 
 def objection_to(words: Sequence[str]) -> str:
-    """Why ``words`` are no command that an engine runs for somebody elsewhere; empty where they are one."""
+    """Return why the arguments ``words`` may not run remotely, or an empty string if they may."""
     if len(words) > MOST_WORDS or sum(map(len, words)) > MOST_CHARACTERS:
         return f"a question from another machine has up to {MOST_CHARACTERS} characters"
     command = next((it for it in READINGS if tuple(words[: len(it)]) == it), None)
@@ -81,9 +81,9 @@ def _instead(option: str) -> str:
 
 
 def zone_name(east: timedelta) -> str:
-    """The time zone that is so far east of Greenwich, as POSIX names it in ``TZ``."""
+    """Return the POSIX ``TZ`` value for the UTC offset ``east``."""
     minutes = round(east.total_seconds() / 60)
     hours, rest = divmod(abs(minutes), 60)
-    sign = "-" if minutes > 0 else "+"  # POSIX counts to the west.
+    sign = "-" if minutes > 0 else "+"  # POSIX offsets are positive to the west.
     shown = f"{'+' if minutes >= 0 else '-'}{hours:02}{f'{rest:02}' if rest else ''}"
     return f"<{shown}>{sign}{hours:02}:{rest:02}"

@@ -1,4 +1,4 @@
-"""What a screen replays: states and messages with their times, as a live engine would have told them."""
+"""Recordings for replay in a UI client: timestamped states and messages, as from a live engine."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -10,7 +10,7 @@ from engine.vocabulary import TraceEvent
 
 
 class Frame(msgspec.Struct, frozen=True, gc=False):
-    """A state, and when the engine had it."""
+    """A state and the time at which the engine produced it."""
 
     at_ns: int
     """The engine's CLOCK_MONOTONIC, as in ``TraceEvent``."""
@@ -18,22 +18,22 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
 
 
 class Recording(msgspec.Struct, frozen=True):
-    """A whole run, read from its ledger and what lies beside it."""
+    """An instance's full history, read from its ledger and the trace and state history next to it."""
 
     source: str
-    """The ledger's file."""
+    """The path of the ledger file."""
     frames: tuple[Frame, ...]
-    """In order of time; at least one."""
+    """The recorded states in time order. There is at least one."""
     messages: tuple[TraceEvent, ...] = ()
-    """In the order in which the engine had them."""
+    """The consensus trace messages, in the order in which the engine received them."""
     missing: tuple[str, ...] = ()
-    """What did not lie beside the ledger, in words for people."""
+    """Descriptions of the files that were not found next to the ledger, for display."""
 
 
 Progress = Callable[[str], None]
-"""Told what is being read."""
+"""Callback that receives progress messages while files are read."""
 ReadRecording = Callable[[Path, Progress], Recording]
-"""Reads the recording that belongs to a ledger; ``main.py`` hands it to the screens.
+"""Callback that reads the recording of a ledger. ``main.py`` passes it to the UI clients.
 
-Raises ``engine.codec.Malformed`` with one line that names the file, the place and the remedy.
+It raises ``engine.codec.Malformed`` with a one-line message that names the file, the location and the fix.
 """

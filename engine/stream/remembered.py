@@ -1,7 +1,8 @@
-"""Engines on other machines that a person may command from here: his key for each, and how it is reached.
+"""The saved remote engines: how to reach each one, and the user's key for it.
 
-One folder in the user's configuration; for each engine a file that says where it is, and one of mode 0600
-with the private key, which was made here and never leaves.
+They are stored in one directory in the user's configuration. Each engine has a file with its
+address and a file with mode 0600 for the private key. The key is generated locally and never leaves
+this machine.
 """
 
 import hashlib
@@ -21,55 +22,55 @@ from engine.vocabulary import AuthorId, Digest
 __all__ = ["NO_NAME", "Engines", "Known", "is_name"]
 
 MAX_BYTES = 64 << 10
-"""Of one file: a certificate takes some 2 kB."""
+"""Maximum size of one engine's file. A certificate takes about 2 kB."""
 NO_NAME = f"1 to {MAX_NAME} letters, digits, - and _, beginning with a letter or digit"
 _NAME = re.compile(rf"[A-Za-z0-9][A-Za-z0-9_-]{{0,{MAX_NAME - 1}}}")
 
 
 def is_name(text: str) -> bool:
-    """Whether a person or an engine can be called so: it names files, and stands in addresses."""
+    """Check whether ``text`` is a valid user or engine name. Names appear in file names and addresses."""
     return _NAME.fullmatch(text) is not None
 
 
 class Known(msgspec.Struct, frozen=True):
-    """An engine elsewhere, and who commands it from here."""
+    """A remote engine's address and cluster, and the operator name used for it."""
 
     url: str
     person: AuthorId
     cluster: Digest
     certificate: str = ""
-    """The engine's own, as PEM; empty where no TLS is needed, because the address is this machine's."""
+    """The engine's certificate as PEM. Empty for a loopback address, which needs no TLS."""
 
 
 class Engines:
-    """All that are remembered."""
+    """The store of saved remote engines and their keys."""
 
     def __init__(self, folder: Path | None = None) -> None:
-        """Those in ``folder``; in the user's configuration without it."""
+        """Open the store in ``folder``, which defaults to a directory in the user's configuration."""
         self.folder = folder or platformdirs.user_config_path("incident-commander") / "engines"
 
     def names(self) -> list[str]:
-        """What they are called here, the newest first: that one is meant where none is named."""
+        """Return the local names of the engines, newest first. The first is the default engine."""
         found = [file for file in self.folder.glob("*.json") if is_name(file.stem)]
         return [file.stem for file in sorted(found, key=lambda it: -it.stat().st_mtime_ns)]
 
     def key_file(self, name: str) -> Path:
-        """Where the private key for the engine ``name`` lies."""
+        """Return the path of the private key for the engine ``name``."""
         return self.folder / f"{name}.key"
 
     def signer(self, name: str) -> Ed25519Signer:
-        """The user's own key for the engine ``name``.
+        """Load the user's private key for the engine ``name``.
 
         Raises:
-            KeyFileError: it cannot be used.
+            KeyFileError: The key is missing or unusable.
         """
         return Ed25519Signer.load(self.key_file(name))
 
     def read(self, name: str) -> Known:
-        """The engine that is called ``name`` here.
+        """Load the saved engine ``name``.
 
         Raises:
-            Malformed: there is none, or its file is damaged.
+            Malformed: No engine has this name, or its file is corrupt.
         """
         file = self.folder / f"{name}.json"
         if not is_name(name) or not file.exists():
@@ -83,12 +84,13 @@ class Engines:
             ) from None
 
     def begin(self, name: str, known: Known, invitation: str = "") -> Ed25519Signer:
-        """A new key for the engine ``known``, which will be called ``name`` and is not remembered yet.
+        """Create a pending key for the engine ``known``, which will be saved as ``name``.
 
-        Begun again with the same ``invitation``, it is the same one: the engine may have it already.
+        Repeating the call with the same ``invitation`` returns the same key, because the engine may
+        have registered it already.
 
         Raises:
-            Malformed: another one is called so.
+            Malformed: The name is invalid, or is in use for another engine or operator.
         """
         if not is_name(name):
             raise Malformed(f"{name!r} is no name: {NO_NAME}")
@@ -98,7 +100,7 @@ class Engines:
                 raise Malformed(
                     f"another engine is called {name} here already; call this one otherwise: --as NAME"
                 )
-            if before.person != known.person:  # Whose key may still count.
+            if before.person != known.person:  # That operator's key may still be valid.
                 raise Malformed(
                     f"{name} knows you as {before.person} already; call it otherwise for {known.person}: "
                     "--as NAME"
@@ -113,22 +115,22 @@ class Engines:
         return set(self.folder.glob(f"{name}.*.new"))
 
     def give_up(self, name: str) -> None:
-        """Remove what ``begin`` has made."""
+        """Delete the pending keys that ``begin`` created for ``name``."""
         for key in self._new_keys(name):
             key.unlink(missing_ok=True)
 
     def remember(self, name: str, known: Known) -> None:
-        """Remember ``known`` with the key that ``begin`` has made; an older one for it goes."""
+        """Save ``known`` with the pending key from ``begin``, replacing any older key."""
         (new,) = self._new_keys(name)
         new.replace(self.key_file(name))
         self.describe(name, known)
 
     def describe(self, name: str, known: Known) -> None:
-        """Say where the engine ``name`` is, whose key lies here."""
+        """Write the connection details of the engine ``name``, whose key is already saved."""
         replace_file(self.folder / f"{name}.json", msgspec.json.encode(known), mode=PRIVATE)
 
     def forget(self, name: str) -> None:
-        """Remove the engine ``name``, and the key for it."""
+        """Delete the saved engine ``name`` and its keys."""
         (self.folder / f"{name}.json").unlink(missing_ok=True)
         self.key_file(name).unlink(missing_ok=True)
         self.give_up(name)

@@ -1,4 +1,4 @@
-"""One reply for one wish: a command that comes twice under the same key happens once."""
+"""Command deduplication: a command that is sent twice with the same idempotency key runs once."""
 
 import asyncio
 from collections import OrderedDict
@@ -9,20 +9,20 @@ from msgspec.structs import replace
 from engine.stream.wire import READING, WISH, Command, Reply
 
 KEPT = 1024
-"""Keys that are remembered; a screen repeats within seconds or not at all."""
+"""Number of idempotency keys remembered. Clients retry within seconds or not at all."""
 
 
 class Replies:
-    """Asks ``on_command`` once for each key, and remembers what it said."""
+    """Cache that calls ``on_command`` once per idempotency key and remembers the reply."""
 
     def __init__(self, on_command: Callable[[Command], Awaitable[Reply]]) -> None:
         self._on_command = on_command
         self._known: OrderedDict[str, tuple[bytes, asyncio.Future[Reply]]] = OrderedDict()
 
     async def to(self, command: Command) -> Reply:
-        """The reply to ``command``, or the one that its key got before."""
+        """Execute ``command`` and return the reply, or return the cached reply for its key."""
         if command.about in {READING, WISH}:
-            return await self._on_command(command)  # It changes nothing by itself, and says much.
+            return await self._on_command(command)  # Not cached: no effect of its own, large reply.
         key = command.key or command.id
         payload, answer = self._known.get(key, (command.payload, None))
         if payload != command.payload:
@@ -35,12 +35,13 @@ class Replies:
             try:
                 answer.set_result(await self._on_command(command))
             finally:
-                # Whoever waits for the same shall not wait for ever because this client has left.
+                # If this client disconnects, other clients that wait for the same key must not
+                # hang.
                 if not answer.done():
                     self._known.pop(key, None)
                     answer.set_result(Reply(command.id, False, "interrupted; send it again"))
         reply = await asyncio.shield(answer)
-        # A command that was not taken may be tried again: nothing has happened yet.
+        # A rejected command had no effect, so it may be retried.
         if not reply.accepted and key in self._known and self._known[key][1] is answer:
             del self._known[key]
         return replace(reply, id=command.id)

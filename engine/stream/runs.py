@@ -1,4 +1,4 @@
-"""Which runs are alive on this machine: each registers itself by a small file in the state folder."""
+"""The registry of instances on this machine. Each writes a small file to the user's state directory."""
 
 import os
 import random
@@ -20,27 +20,27 @@ from engine.stream.link import Link, NotFound, Target, Wish
 from engine.stream.token import read_token
 
 HOW = "yours: main.py engine --config FILE, or a demonstration: main.py up"
-"""Whose run one may start, and by which command."""
+"""Hint for error messages: the commands that start an engine for your own fleet or for the demo."""
 
 
 class Run(msgspec.Struct, frozen=True):
-    """One run: the folder it lives in and the process that owns it."""
+    """A registered instance: its data directory and the ID of the process that owns it."""
 
     root: str
     pid: int
     apart: str = ""
-    """The engine's private folder, where the run's is shared with other machines."""
+    """The engine's private directory, if the data directory is shared with other machines."""
 
     @property
     def paths(self) -> RunPaths:
-        """Where its files lie."""
+        """The paths of the instance's files."""
         return RunPaths(Path(self.root), Path(self.apart) if self.apart else None)
 
     @property
     def alive(self) -> bool:
-        """Whether its process exists."""
+        """Whether the instance's process exists."""
         if sys.platform == "win32":
-            return False  # No engine runs there, and a signal 0 would be its Ctrl-C.
+            return False  # No engine runs on Windows, where signal 0 means Ctrl-C.
         try:
             os.kill(self.pid, 0)
         except (ProcessLookupError, OverflowError):
@@ -51,12 +51,12 @@ class Run(msgspec.Struct, frozen=True):
 
 
 def registry() -> Path:
-    """The folder where runs register."""
+    """Return the directory in which instances register."""
     return Path(platformdirs.user_state_dir("incident-commander")) / "runs"
 
 
 def register(paths: RunPaths, pid: int, folder: Path | None = None) -> Path:
-    """Let screens find the run at ``paths``; remove the returned file when it ends."""
+    """Register the instance at ``paths`` for UI clients. Delete the returned file when it stops."""
     place = folder or registry()
     place.mkdir(parents=True, exist_ok=True, mode=0o700)
     file = place / f"{paths.root.name}-{pid}.json"
@@ -67,13 +67,13 @@ def register(paths: RunPaths, pid: int, folder: Path | None = None) -> Path:
 
 
 def registered(paths: RunPaths) -> list[Path]:
-    """The files by which the run at ``paths`` was to be found, also those that a killed engine left."""
+    """Return the registry files of the instance at ``paths``, including any left by a killed engine."""
     root = str(paths.root.resolve())
     return [file for file, run in _entered(registry()) if run.root == root]
 
 
 def _entered(folder: Path) -> Iterator[tuple[Path, Run]]:
-    """Every run that registered in ``folder``; files that say nothing useful are passed over."""
+    """Yield each registry file in ``folder`` with its instance. Invalid files are skipped."""
     for file in folder.glob("*.json"):
         try:
             yield file, msgspec.json.decode(file.read_bytes(), type=Run)
@@ -82,7 +82,7 @@ def _entered(folder: Path) -> Iterator[tuple[Path, Run]]:
 
 
 def live_runs(folder: Path | None = None) -> list[Run]:
-    """The runs whose process is alive, newest first; files that say nothing useful are passed over."""
+    """Return the instances whose process is alive, newest first. Invalid files are skipped."""
     found: list[tuple[float, Run]] = []
     for file, run in _entered(folder or registry()):
         try:
@@ -95,10 +95,10 @@ def live_runs(folder: Path | None = None) -> list[Run]:
 
 
 def target_of(paths: RunPaths) -> Target:
-    """Where the engine of the run at ``paths`` can be reached now.
+    """Return the current address and token of the engine of the instance at ``paths``.
 
     Raises:
-        NotFound: it has not written its address or its token yet.
+        NotFound: The engine has not written its address or its token yet.
     """
     try:
         url = paths.stream_address.read_text().strip()
@@ -111,24 +111,24 @@ def target_of(paths: RunPaths) -> Target:
 
 
 class Place(msgspec.Struct, frozen=True):
-    """Where a screen was told to look; looked up anew at each try, because runs come and go."""
+    """The options that select an engine. They are resolved on each attempt, as instances come and go."""
 
     root: Path | None = None
-    """Folder of one run; without it, the newest run that is alive."""
+    """The instance's data directory. If None, the newest running instance is used."""
     url: str = ""
-    """Address of an engine, in place of the one that the run has written down."""
+    """An engine address that overrides the one in the data directory."""
     token_file: Path | None = None
-    """Holds the token for ``url``, where it is not the run's."""
+    """The file with the token for ``url``. Defaults to the instance's own token."""
     registry: Path | None = None
-    """Where runs register; the user's state folder unless told otherwise."""
+    """The instance registry's directory. Defaults to one in the user's state directory."""
     apart: Path | None = None
-    """The engine's private folder, where ``root`` is shared with other machines."""
+    """The engine's private directory, if ``root`` is shared with other machines."""
 
     def paths(self) -> RunPaths:
-        """The run's files.
+        """Return the paths of the selected instance's files.
 
         Raises:
-            NotFound: no run is alive.
+            NotFound: No instance is running.
         """
         if self.root is not None:
             return RunPaths(self.root, self.apart)
@@ -138,10 +138,10 @@ class Place(msgspec.Struct, frozen=True):
         return runs[0].paths
 
     def target(self) -> Target:
-        """Where to connect now.
+        """Return the engine's current address and token.
 
         Raises:
-            NotFound: there is no engine, or no token for it.
+            NotFound: There is no engine, or its token is unavailable.
         """
         if not self.url:
             return target_of(self.paths())
@@ -151,10 +151,10 @@ class Place(msgspec.Struct, frozen=True):
             raise NotFound(str(error)) from None
 
     def operator(self) -> Operator:
-        """Who gives commands here: the run's own operator.
+        """Load the instance's own operator identity, which signs commands.
 
         Raises:
-            NotFound: his key or the cluster's genesis cannot be read here.
+            NotFound: The operator's key or the cluster's genesis cannot be read.
         """
         paths = self.paths()
         try:
@@ -163,5 +163,5 @@ class Place(msgspec.Struct, frozen=True):
             raise NotFound(str(error)) from None
 
     def link(self, on_event: Callable[[LinkEvent], None], wish: Wish | None = None) -> Link:
-        """A link to the engine here, with the machine's clock and randomness."""
+        """Create a reconnecting client for this engine that uses the system clock and random source."""
         return Link(self.target, on_event, SystemClock(), random.Random(), wish)

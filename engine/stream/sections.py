@@ -1,4 +1,4 @@
-"""The sections in which the binary form tells a state, and the rows that each is made of."""
+"""The sections of a state in the binary encoding, and the row type of each section."""
 
 import typing
 from enum import IntEnum
@@ -27,7 +27,7 @@ __all__ = ["COLUMNS", "LISTS", "LONG", "SINGLES", "TABLES", "Section"]
 
 
 class Section(IntEnum):
-    """The sections of a state; a reader passes over those that it does not know."""
+    """The section numbers of a state. Readers ignore sections that they do not know."""
 
     AT_MS = 0
     SWARM = 1
@@ -70,7 +70,7 @@ LISTS: dict[Section, type[Row]] = {
 COLUMNS: dict[str, tuple[str, ...]] = {
     section.name.lower(): first_names(kind) for section, kind in (SINGLES | TABLES | LISTS).items()
 }
-"""Column names by section, as ``Hello`` tells them; ``engine.stream.later`` has those that came after."""
+"""Base column names by section, as sent in ``Hello``. ``engine.stream.later`` handles newer ones."""
 
 LONG: dict[type[Row], frozenset[str]] = {
     kind: frozenset(
@@ -80,4 +80,4 @@ LONG: dict[type[Row], frozenset[str]] = {
     )
     for kind in (SINGLES | TABLES | LISTS).values()
 }
-"""Columns that are lists: what they lost and gained travels, not all of them."""
+"""The list-valued columns of each row type. Only their dropped and appended elements are sent."""

@@ -1,4 +1,4 @@
-"""How one frame gets to many sockets, none of which speaks TLS: a ``write`` for each."""
+"""Sending one frame to many non-TLS sockets, with one ``write`` call per socket."""
 
 import errno
 import os
@@ -6,18 +6,18 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager
 
 AT_ONCE = 128
-"""Sockets that are served in one go: a millisecond, so that the engine's turn is never far."""
+"""Number of sockets per batch. A batch takes about 1 ms, so the engine is never blocked for long."""
 
 
 class OneByOne:
-    """A ``write`` for each socket."""
+    """Frame sender that makes one ``write`` call per socket."""
 
     def send(self, descriptors: Sequence[int], frame: bytes) -> list[int]:
-        """Send ``frame`` to each of ``descriptors``, waiting for none of them.
+        """Send ``frame`` to each of ``descriptors`` without blocking.
 
         Returns:
-            For each, in their order, how many bytes it took, or the negated number of an error, and
-            then nothing of the frame has left: ``-EAGAIN`` where the socket is full.
+            For each descriptor in order, the number of bytes written, or the negated errno if
+            nothing was written (``-EAGAIN`` for a full socket).
         """
         taken, write = [], os.write
         for descriptor in descriptors:
@@ -28,19 +28,19 @@ class OneByOne:
         return taken
 
     def close(self) -> None:
-        """Nothing: it holds nothing."""
+        """Do nothing, because this sender holds no resources."""
 
 
 Sending = OneByOne
-"""What the way to send is called by who does not care which it is."""
+"""The frame sender's type, for callers that do not depend on a particular implementation."""
 
 
 @contextmanager
 def sending(ring_of: Callable[[], Sending] = OneByOne) -> Generator[Sending]:
-    """The way to send that there is here, for as long as the context lasts."""
+    """Provide a frame sender for the duration of the context, and close it afterwards."""
     with closing(ring_of()) as ring:
         yield ring
 
 
 Uring = OneByOne
-"""Released name: frames once left by ``io_uring`` where the kernel allowed it."""
+"""Alias kept for compatibility. Earlier releases sent frames with ``io_uring`` where available."""

@@ -1,10 +1,11 @@
-"""What a screen shows: rows keyed by name, plus two growing lists (pure values).
+"""The state that UI clients display: tables of rows keyed by name, and two growing lists.
 
-The engine projects the council's fold, its own collector and the trace into these rows; screens
-know nothing else. Rates and shares are floats here: nothing folds over them.
+The engine builds these immutable rows from the state machine, its own telemetry and the consensus
+trace. Clients see nothing else. Rates and fractions can be floats, because the replicated state
+machine does not use them.
 
-Texts are for people, and may be worded anew at any time: what a program must know has a column of its
-own. New columns go to the end of a row, with a default (``engine.stream.later``).
+Text fields are for display and may be reworded at any time, so every fact that a program needs has
+its own column. Add new columns at the end of a row, with a default (see ``engine.stream.later``).
 """
 
 from enum import StrEnum
@@ -12,11 +13,11 @@ from enum import StrEnum
 import msgspec
 
 PROMISE_SOURCE = "promise to users"
-"""The source, of those in ``ScreenState.sources``, that asks what users ask; it is there where one is set."""
+"""Key of the synthetic probe in ``ScreenState.sources``. It is present only if a probe is configured."""
 
 
 class Health(StrEnum):
-    """How a service, link or agent is; a screen shows it by glyph, word and colour."""
+    """The health of a service, link or agent. Clients show it as a symbol, a word and a colour."""
 
     OK = "ok"
     WARN = "warn"
@@ -25,7 +26,7 @@ class Health(StrEnum):
 
 
 class Row(msgspec.Struct, frozen=True):
-    """A plain row."""
+    """Base class of all rows in the stream's state."""
 
 
 class ServiceRow(Row, frozen=True):
@@ -36,42 +37,45 @@ class ServiceRow(Row, frozen=True):
     release: str
     pid: int
     rate: float
-    """Requests a second that arrive."""
+    """Incoming requests per second."""
     errors: float
-    """Share of them that fail, 0 to 1."""
+    """Fraction of requests that fail, from 0 to 1."""
     p95_ms: float
-    """0 where the source gives no percentiles."""
+    """The 95th percentile latency, or 0 if the telemetry source provides no percentiles."""
     note: str = ""
-    """For instance ``exited: signal 9``."""
+    """A short status text, for example ``exited: signal 9``."""
     mean_ms: float = 0.0
-    """How long a request took on average; 0 where nobody says."""
+    """The mean request latency, or 0 if it is not reported."""
     seen_by: str | None = None
-    """What tells of it now, ``status, calls``; empty for nothing, null where the engine does not say."""
+    """The kinds of telemetry that currently cover the service, for example ``status, calls``.
+
+    Empty if there are none, and null if the engine does not report this.
+    """
     mended_by: str | None = None
-    """What can restart it, ``supervisord``; empty for nothing: it is watched only."""
+    """The orchestrator that can restart the service (``supervisord``). Empty if it is only monitored."""
     worked_on: str = ""
-    """What somebody does to it now, ``restarted by somebody, is starting``; empty for nothing."""
+    """A manual action in progress, such as ``restarted by somebody, is starting``. Empty if none."""
     place: str = ""
-    """The machine where it stands; empty for the engine's own."""
+    """The node on which the service runs. Empty for the engine's own node."""
 
 
 class LinkRow(Row, frozen=True):
-    """One call: what the proxy on it counts."""
+    """The traffic from one caller to one callee, as measured on that link."""
 
     caller: str
     callee: str
     rate: float
     errors: float
     p95_ms: float
-    """0 where the source gives no percentiles."""
+    """The 95th percentile latency, or 0 if the telemetry source provides no percentiles."""
     mean_ms: float = 0.0
-    """How long a request took on average; 0 where nobody says."""
+    """The mean request latency, or 0 if it is not reported."""
     health: Health | None = None
-    """How the engine found it that makes this call itself, as a user; null where calls are counted."""
+    """The result of the synthetic probe on this link, or null if the link has real request counts."""
     note: str = ""
-    """The same in a word or two: ``found well``, ``slow``, ``failing``, ``hanging``."""
+    """The probe's result as short text: ``found well``, ``slow``, ``failing`` or ``hanging``."""
     since_ms: int = 0
-    """Unix milliseconds since when that is so; 0 where calls are counted."""
+    """Unix milliseconds since which the probe has had this result, or 0 if the link is not probed."""
 
 
 class AgentRow(Row, frozen=True):
@@ -83,60 +87,60 @@ class AgentRow(Row, frozen=True):
     primary: bool
     view: int
     executed: int
-    """Sequence number up to which it has executed."""
+    """The highest sequence number that the agent has executed."""
     phase: str
-    """Where its replica is: idle, pre-prepared, prepared, committed, view-change."""
+    """The replica's consensus phase: idle, pre-prepared, prepared, committed or view-change."""
     vote: str
-    """Its Assessment of the live proposal: accept, reject, abstain, or empty."""
+    """The agent's vote on the current proposal: accept, reject, abstain, or empty."""
     restarts: int
     age_s: float
-    """Since it was last heard."""
+    """Seconds since the last message from the agent."""
     key: str = ""
-    """Its public Ed25519 key in hexadecimal, by the constitution that holds now."""
+    """The agent's Ed25519 public key in the current epoch, in hexadecimal."""
     convicted: bool | None = None
-    """Whether the log proves that it lied; null from an engine that does not say."""
+    """Whether the agent is quarantined for proven Byzantine behaviour. Null if not reported."""
     place: str = ""
-    """The machine where it stands; empty for the engine's own."""
+    """The node on which the agent runs. Empty for the engine's own node."""
 
 
 class TimelineEntry(Row, frozen=True):
-    """One thing that happened in an incident, in words made from typed values."""
+    """One event in an incident's timeline, with text generated from typed values."""
 
     at_ms: int
-    """Unix milliseconds when the engine received the batch."""
+    """Time at which the engine received the event's batch, in Unix milliseconds."""
     sequence_number: int
     kind: str
-    """The operation's tag, or decided, closed."""
+    """The operation's tag, or a derived event such as ``decided`` or ``closed``."""
     who: str
     text: str
     outcome: str = ""
-    """What came of it, in one word; else empty.
+    """The event's result as a single word, or empty if it has none.
 
-    Of an action or its undo ``done``, ``not-done`` or ``unknown``; of an assessment its verdict; of an
-    incident that is closed its last status.
+    For an action or its undo, this is ``done``, ``not-done`` or ``unknown``. For an assessment it
+    is the verdict, and for a closed incident it is the final status.
     """
     about: tuple[str, ...] = ()
-    """The services and agents that it is about, the most important first."""
+    """The services and agents that the event concerns, most important first."""
 
 
 class IncidentRow(Row, frozen=True):
-    """The incident that the screen is about."""
+    """An incident's status, diagnosis and current plan."""
 
     key: str
     title: str
     status: str
-    """claimed, open, diagnosed, proposed, decided, certified, acted, recovered, handed over, ..."""
+    """The status: claimed, open, diagnosed, proposed, decided, certified, acted, recovered, handed over, ..."""
     version: int
     attempt: int
     opened_ms: int
     closed_ms: int
-    """0 while it is open."""
+    """Time at which the incident was closed, or 0 while it is open."""
     hypotheses: tuple[str, ...]
-    """Best first, with probability: ``payments crash 0.97``."""
+    """The root-cause hypotheses with their probabilities, best first: ``payments crash 0.97``."""
     plan: str
-    """The live proposal in words; empty when there is none."""
+    """Description of the currently proposed plan. Empty if there is none."""
     plan_digest: str
-    """Hexadecimal; what an approval names."""
+    """The plan's digest in hexadecimal, which an approval must reference."""
     risk: str
     blast_radius: tuple[str, ...]
     not_after_ms: int
@@ -145,17 +149,17 @@ class IncidentRow(Row, frozen=True):
     rejects: int
     threshold: int
     certificate: str
-    """Hexadecimal digest once a quorum has signed; empty before."""
+    """The certificate's digest in hexadecimal. Empty until a quorum has signed."""
     suspect: str | None = None
-    """The service that most probably is the cause; empty for none, null where the engine does not say."""
+    """The most likely root-cause service. Empty if there is none, and null if not reported."""
     target: str | None = None
-    """The service that the plan changes first; empty for none, null where the engine does not say."""
+    """The first service that the plan changes. Empty if there is none, and null if not reported."""
     runbook: str | None = None
-    """The user's own that is about it, with its path; empty for none, null where nobody looks."""
+    """The user's matching runbook, with its path. Empty if none matches, and null if not searched."""
     held: str | None = None
-    """What keeps the swarm from going on with it; empty for nothing, null where the engine does not say."""
+    """The reason why the swarm is blocked on this incident. Empty if it is not; null if not reported."""
     hurts_users: bool | None = None
-    """Whether users fail now where its trouble shows; null where the engine does not say."""
+    """Whether user requests are currently failing in the affected services. Null if not reported."""
     log_line: str | None = None
     """The redacted log line that supports the diagnosis; null if the engine has none."""
     log_trace: tuple[str, ...] | None = None
@@ -165,19 +169,19 @@ class IncidentRow(Row, frozen=True):
 
 
 class LedgerRow(Row, frozen=True):
-    """One ordered batch."""
+    """One batch of operations in the ledger."""
 
     sequence_number: int
     view: int
     at_ms: int
     operations: tuple[str, ...]
-    """``author: tag`` of each."""
+    """Each operation in the form ``author: tag``."""
     chain: str
     """First 12 hexadecimal digits of the chain digest."""
 
 
 class SwarmRow(Row, frozen=True):
-    """The swarm as a whole."""
+    """The swarm's overall consensus and automation status."""
 
     cluster: str
     epoch: int
@@ -188,123 +192,123 @@ class SwarmRow(Row, frozen=True):
     primary: str
     executed: int
     budget: int
-    """Faults that may still happen before consensus stops."""
+    """Number of further agent failures that consensus can tolerate."""
     frozen: bool
     policy: str
-    """``low auto, medium ask, high ask``."""
+    """The automation policy by risk level, for example ``low auto, medium ask, high ask``."""
     bus_dropped: int
     trace_dropped: int
     ready: bool
 
 
 class SloRow(Row, frozen=True):
-    """What the independent probe says."""
+    """The results of the independent SLO probe."""
 
     subject: str
     green: bool
     held_ms: int
     success: float
-    """Share of the probe's requests that were good in the last ten seconds."""
+    """Fraction of the probe's requests that succeeded in the last ten seconds."""
     history: tuple[int, ...]
-    """Per mille good in each of the last 120 seconds, oldest first."""
+    """Successes per thousand requests in each of the last 120 seconds, oldest first."""
 
 
 class DrillRow(Row, frozen=True):
-    """A drill that runs, as far as the responders may know: that one runs."""
+    """The drill status. It reveals that a drill is running, but not which fault it injects."""
 
     running: bool
     text: str = ""
     offers: tuple[str, ...] = ()
-    """What may be ordered, a name and what it does: ``quiet nothing is broken``; empty for nothing."""
+    """The available drills, each as a name and a description: ``quiet nothing is broken``."""
     last: str = ""
-    """What came of the drill that was ordered last, once it is over."""
+    """The result of the most recent drill, once it has finished."""
     passed: bool | None = None
-    """Whether that is good news; null where the engine does not say."""
+    """Whether the most recent drill passed. Null if not reported."""
 
 
 class DeployRow(Row, frozen=True):
-    """One environment that can be deployed to, and the newest run there.
+    """The status of one deployment environment and of its latest run.
 
-    Lines of the lists begin with a ``Health`` word, so that a screen can show them by glyph and colour.
+    Each item in the list fields starts with a ``Health`` value, which clients show as a coloured symbol.
     """
 
     environment: str
     target: str
-    """Where it lies: emulator or AWS, account, region; or why it cannot be deployed to."""
+    """The deployment target (emulator or AWS, account, region), or the reason why it is unavailable."""
     health: Health
-    """The worst of the checks; what proves nothing does not make it worse."""
+    """The worst result among the health checks. Inconclusive checks are ignored."""
     phase: str
-    """Of the newest run: pre-flight, synthesis, plan, approval, apply, ...; empty without a run."""
+    """The latest run's phase: pre-flight, synthesis, plan, approval, apply, ... Empty without a run."""
     busy: bool
-    """Whether a process works on it now."""
+    """Whether a deployment process is currently working on the environment."""
     run: int
     build: str
-    """What the newest run deployed, or went back to."""
+    """The build that the latest run deployed or rolled back to."""
     began_ms: int
     good: int
-    """The run that is good now; 0: none."""
+    """Number of the current known-good run, or 0 if there is none."""
     plan: str
-    """Hexadecimal digest of the plan that waits for approval; empty when none does."""
+    """Hexadecimal digest of the plan that awaits approval. Empty if there is none."""
     needs_name: bool
-    """Whether whoever approves has to type the environment's name."""
+    """Whether the approver must type the environment's name."""
     reason: str
-    """Why the run is not what it was meant to be, and what can be done about it."""
+    """The reason why the run did not go as intended, and what can be done about it."""
     said: str
-    """The last words of who was ordered to work on it from here; empty once a run tells more."""
+    """The last output of the deployment process that this engine started. Empty once a run reports more."""
     checked_ms: int
-    """When the checks were asked; 0: never."""
+    """Time of the last health checks, or 0 if they never ran."""
     drift: str
     hazards: tuple[str, ...] = ()
-    """The plan's hazards, the worst first."""
+    """The plan's hazards, worst first."""
     stacks: tuple[str, ...] = ()
-    """``ok Ic-local-Api 3/19 UPDATE_IN_PROGRESS, about 4 s left``."""
+    """The status of each stack, such as ``ok Ic-local-Api 3/19 UPDATE_IN_PROGRESS, about 4 s left``."""
     checks: tuple[str, ...] = ()
-    """``ok http: 200, build 4f3efd4``."""
+    """The result of each health check, such as ``ok http: 200, build 4f3efd4``."""
     history: tuple[str, ...] = ()
-    """Runs, the newest first."""
+    """Summaries of the environment's runs, newest first."""
     back: int = 0
-    """The run that a rollback by hand goes back to; 0: none was ever good."""
+    """Number of the run that a manual rollback would restore, or 0 if no run was ever good."""
     drifted: bool | None = None
-    """Whether anything is not as it was deployed; null where nobody looked, or does not say."""
+    """Whether the environment has drifted from what was deployed. Null if not checked or not reported."""
 
 
 class SourceRow(Row, frozen=True):
-    """One source of telemetry, as the engine hears it."""
+    """The status of one telemetry source."""
 
     name: str
     health: Health
-    """Unknown for one that never spoke and need not."""
+    """The source's health. It is unknown for an optional source that has never sent data."""
     spoke_ms: int
-    """Unix milliseconds, to a few seconds; 0 for never."""
+    """Time of the last data in Unix milliseconds, accurate to a few seconds, or 0 if there was none."""
     taken: int
-    """Records, answers or lines so far."""
+    """Number of records, responses or lines accepted so far."""
     left_out: int
-    """Of what came, what could not be used."""
+    """Number of received items that were dropped as unusable."""
     why: str
-    """Why it is silent, or why something was left out last; empty when all is well."""
+    """The reason why the source is silent or why data was last dropped. Empty if there is no problem."""
     unread: str = ""
-    """Which of its lines were understood least, with one masked example."""
+    """Description of the source's least understood log lines, with one masked example."""
     setting: str = ""
-    """The setting that would read them."""
+    """The setting with which the lines in ``unread`` could be parsed."""
 
 
 class QuestionRow(Row, frozen=True):
-    """Telemetry under a name that no service has: whose is it?"""
+    """A prompt that asks the user which service an unknown name in the telemetry belongs to."""
 
     name: str
-    """As its sender gives it: somebody else's text."""
+    """The name as the telemetry's sender gave it. This is untrusted text."""
     text: str
-    """The question: ``3,464 spans of bookings-api: is that api?``."""
+    """The prompt's text, for example ``3,464 spans of bookings-api: is that api?``."""
     service: str
-    """The one that it most probably is; empty where nobody can tell."""
+    """The most likely service, or an empty string if there is no suggestion."""
     order: str
-    """The command that says so, ready to paste; ``SERVICE`` stands in it where nobody can tell."""
+    """A ready-to-paste command that sets the alias. Without a suggestion, it has a ``SERVICE`` placeholder."""
     why: str
-    """What speaks for that service beside its name; empty for nothing."""
+    """Evidence for the suggested service other than its name. Empty if there is none."""
 
 
 class NodeRole(StrEnum):
-    """What a host does for the swarm."""
+    """The role of a host in the swarm."""
 
     ENGINE = "engine"
     NODE = "node"
@@ -323,7 +327,7 @@ class NodeRow(Row, frozen=True):
     version: str
     """The package version and a digest of the source; empty if the host has not reported it."""
     frozen: bool | None
-    """The last state that its actuator reported; null if it has reported none."""
+    """The last freeze status that the host's actuator reported, or null if it has reported none."""
     bus_server: bool
     services: tuple[str, ...]
     duplicates: tuple[str, ...]
@@ -331,7 +335,7 @@ class NodeRow(Row, frozen=True):
 
 
 class ScreenState(msgspec.Struct, frozen=True):
-    """Everything a screen shows. ``engine.stream.fold`` changes it by deltas."""
+    """The complete state that a UI client displays. ``engine.stream.fold`` applies deltas to it."""
 
     at_ms: int = 0
     swarm: SwarmRow | None = None
@@ -340,21 +344,21 @@ class ScreenState(msgspec.Struct, frozen=True):
     incident: IncidentRow | None = None
     services: dict[str, ServiceRow] = {}
     links: dict[str, LinkRow] = {}
-    """Keyed ``caller>callee``."""
+    """The links between services, keyed by ``caller>callee``."""
     agents: dict[str, AgentRow] = {}
     deploys: dict[str, DeployRow] = {}
-    """Keyed by environment; empty where the engine cannot deploy."""
+    """The deployment status by environment. Empty if the engine cannot deploy."""
     timeline: tuple[TimelineEntry, ...] = ()
-    """Of the incident shown; the newest 200."""
+    """The newest 200 timeline entries of the displayed incident."""
     ledger: tuple[LedgerRow, ...] = ()
-    """The newest 50."""
+    """The newest 50 batches of the ledger."""
     notices: tuple[str, ...] = ()
-    """What a person must know now: frozen, quorum lost, stale telemetry. At most 8."""
+    """Up to 8 urgent notices for the user, such as a freeze, a lost quorum or stale telemetry."""
     sources: dict[str, SourceRow] = {}
-    """Where a fleet of one's own is heard from, by name; empty for the demonstration shop."""
+    """The telemetry sources of your own fleet, by name. Empty for the demo shop."""
     questions: dict[str, QuestionRow] = {}
-    """What waits for a person's answer, by the name that it is about; the first one first."""
+    """The open prompts about unknown names in the telemetry, by name, in the order to be asked."""
     beside: dict[str, IncidentRow] = {}
-    """Other incidents that are open, by key: each may have a plan of its own to approve. At most 8."""
+    """Up to 8 other open incidents, by key. Each may have its own plan that awaits approval."""
     nodes: dict[str, NodeRow] = {}
-    """The hosts of the swarm by name; ``engine`` is the engine's own."""
+    """The hosts of the swarm by name. The engine's own host is named ``engine``."""

@@ -1,8 +1,8 @@
-"""TLS of one connection as bytes in and bytes out: no socket, no event loop (pure).
+"""Server-side TLS for one connection on memory buffers, without a socket or an event loop. No I/O.
 
-What asyncio does by itself reserves 256 KiB a connection, and tells nobody of a connection before its
-TLS handshake is over: a table of half-open ones would grow unseen. Here a connection counts from its
-first byte, and an idle one holds what OpenSSL holds.
+The TLS support in asyncio reserves 256 KiB per connection, and does not report a connection until
+its handshake is complete, so half-open connections could pile up unnoticed. Here a connection is
+counted from its first byte, and an idle one uses only OpenSSL's own memory.
 """
 
 import ssl
@@ -12,19 +12,19 @@ from engine.codec import Malformed
 from engine.stream.access import Listen
 
 READ_BYTES = 16384
-"""Longest plaintext of one record (RFC 8446, section 5.1)."""
+"""Maximum plaintext size of one TLS record (RFC 8446, section 5.1)."""
 
 
 def server_context(listen: Listen) -> ssl.SSLContext:
-    """What encrypts for everybody who connects to ``listen``.
+    """Create the TLS 1.3 server context for the certificate and key in ``listen``.
 
     Raises:
-        Malformed: the certificate or its key cannot be used.
+        Malformed: The certificate or its key is unusable.
     """
     assert listen.certificate is not None
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
-    # Sessions that are taken up again would be kept for each client, to save one handshake an hour.
+    # Disable session resumption, which would store state per client to save one handshake an hour.
     context.num_tickets = 0
     try:
         context.load_cert_chain(listen.certificate, listen.key)
@@ -34,7 +34,7 @@ def server_context(listen: Listen) -> ssl.SSLContext:
 
 
 class Tls:
-    """The server's end of one encrypted connection."""
+    """The server side of one TLS connection."""
 
     __slots__ = ("_incoming", "_object", "_outgoing", "_ready")
 
@@ -45,10 +45,10 @@ class Tls:
         self._ready = False
 
     def opened(self, data: bytes | memoryview) -> bytes:
-        """The plaintext in ``data``, which came from the client; maybe none yet.
+        """Decrypt ``data`` from the client and return the plaintext, which may be empty.
 
         Raises:
-            ssl.SSLError: it is not TLS, or the client has ended it.
+            ssl.SSLError: The data is not valid TLS, or the client has closed the TLS session.
         """
         self._incoming.write(data)
         pieces: list[bytes] = []
@@ -66,16 +66,16 @@ class Tls:
         return b"".join(pieces)
 
     def sealed(self, data: bytes) -> bytes:
-        """``data`` as bytes for the client, behind whatever the handshake has to say."""
+        """Encrypt ``data`` and return the bytes to send, preceded by any pending handshake data."""
         self._object.write(data)
         return self._outgoing.read()
 
     def waiting(self) -> bytes:
-        """What the handshake, or its failure, has to say."""
+        """Return the pending handshake or alert bytes for the client."""
         return self._outgoing.read()
 
     def ended(self) -> bytes:
-        """The last word: that nothing was cut off."""
-        with suppress(ssl.SSLError):  # The client has not said it yet, and need not.
+        """Return the ``close_notify`` alert, which tells the client that no data was truncated."""
+        with suppress(ssl.SSLError):  # The client's own close_notify is not needed.
             self._object.unwrap()
         return self._outgoing.read()

@@ -1,4 +1,4 @@
-"""The bearer token of the screens: 256 random bits in a file that only its owner may read."""
+"""The stream's root bearer token: 256 random bits in a file that only its owner can read."""
 
 import os
 import secrets
@@ -12,10 +12,10 @@ TOKEN_BYTES = 32
 
 
 def load_or_create_token(path: Path) -> str:
-    """The token in the file ``path``; made there if it is new.
+    """Return the token in the file ``path``, creating the file if it does not exist.
 
     Raises:
-        Malformed: the file is readable by others or holds no token.
+        Malformed: The file is readable by other users or contains no token.
     """
     if path.exists():
         return read_token(path)
@@ -23,7 +23,7 @@ def load_or_create_token(path: Path) -> str:
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     replace_file(scratch, token + "\n", mode=PRIVATE)
     try:
-        # Whole or not at all: of several who come at once one is the first, and the others read his.
+        # Linking is atomic, so if several processes race, one wins and the others read its token.
         os.link(scratch, path)
     except FileExistsError:
         return read_token(path)
@@ -33,10 +33,10 @@ def load_or_create_token(path: Path) -> str:
 
 
 def read_token(path: Path, *, is_ours: bool = True) -> str:
-    """The token in an existing file; one that somebody else issued (not ``is_ours``) may be of any length.
+    """Read the token in an existing file. Unless ``is_ours``, the token has no minimum length.
 
     Raises:
-        Malformed: the file is missing, readable by others, or holds no token.
+        Malformed: The file is missing, is readable by other users or contains no token.
     """
     why_not = "no token; write it there, and nothing else"
     if is_ours:
@@ -48,7 +48,8 @@ def read_token(path: Path, *, is_ours: bool = True) -> str:
         raise Malformed(f"{path}: cannot read the token: {error.strerror}") from None
     except UnicodeDecodeError:
         raise Malformed(f"{path}: {why_not}") from None
-    # Windows says so of every file: there the user's folder keeps others out.
+    # Windows reports every file as readable by others. There, the user's directory restricts
+    # access.
     if mode & 0o077 and sys.platform != "win32":
         raise Malformed(f"{path}: others can read this token; run: chmod 600 {path}")
     if len(token) < (TOKEN_BYTES if is_ours else 1) or not token.isprintable() or " " in token:

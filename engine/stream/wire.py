@@ -1,12 +1,15 @@
-"""What travels between the engine and a screen: typed messages and their JSON form (pure).
+"""The message types of the stream between the engine and UI clients, and their JSON form. No I/O.
 
-The protocol is ``controlroom.v1``, in two forms: ``controlroom.v1.bin``, where the server's state,
-events, status and replies are binary frames (``engine.stream.binary``), and ``controlroom.v1.json``,
-where everything is a JSON text. The server speaks first (``Hello``), the screen answers ``Start`` and
-gets a ``Snapshot``, then ``Delta`` after ``Delta``; a delta names the sequence number that it stands
-on, so a screen notices when it has missed one and asks to ``Resync``. ``Command`` is the one way
-back: bytes that an operator signed, which the server relays and cannot make. docs/stream.md is the
-specification for those who write a client in another language.
+The protocol ``controlroom.v1`` has two encodings. In ``controlroom.v1.bin``, the server's states,
+events, status and replies are binary frames (``engine.stream.binary``). In ``controlroom.v1.json``,
+every message is JSON text.
+
+The server sends ``Hello``, and the client answers with ``Start``. It then gets a ``Snapshot``
+followed by ``Delta`` messages. Each delta names its base sequence number, so a client detects a
+missed one and sends ``Resync``. A ``Command`` is the client's only way to change anything. It
+carries bytes signed by an operator, which the server relays and cannot forge.
+
+docs/stream.md is the specification for writing a client in another language.
 """
 
 from enum import StrEnum
@@ -34,81 +37,81 @@ from engine.stream.state import (
 from engine.vocabulary import TraceEvent
 
 BINARY = "controlroom.v1.bin"
-"""Name of the WebSocket subprotocol that screens should ask for."""
+"""Name of the binary WebSocket subprotocol, which clients should prefer."""
 JSON = "controlroom.v1.json"
-"""The same protocol to be read by eye. An incompatible change of either gets a new number."""
+"""Name of the human-readable JSON subprotocol. An incompatible change needs a new version number."""
 CLASSES = (60, 20, 5, 1)
-"""Updates a second that can be had: each class costs one encoding, whoever is in it."""
+"""The available update rates per second. Each costs one encoding, however many clients use it."""
 DEFAULT_HZ = 20
 MAX_UPSTREAM_BYTES = 1 << 16
-"""Longest message that a screen may send: a signed plan approval takes some hundred bytes."""
+"""Maximum size of a client message. A signed plan approval takes a few hundred bytes."""
 MAX_DOWNSTREAM_BYTES = 1 << 22
-"""Longest message that a screen takes: a snapshot of 200 timeline rows and 50 batches, many times over."""
+"""Maximum size of a server message: many times a snapshot with 200 timeline rows and 50 batches."""
 MAX_COMMAND_BYTES = 1 << 14
-"""Longest signed submission inside a ``Command``."""
+"""Maximum size of the signed submission in a ``Command``."""
 WISH = "wish"
-"""What a command is ``about`` that carries a signed wish: the reason of its reply is the engine's answer."""
+"""Value of ``Command.about`` for a signed request to the engine. The reply's ``reason`` is the answer."""
 READING = "reading"
-"""The same of a wish to have something read there: that takes its time, and the reason is what was printed."""
+"""Value of ``Command.about`` for a read-only query, which may be slow. ``reason`` is its output."""
 MAX_NAME = 128
-"""Characters of a command's id, key and digest."""
+"""Maximum length in characters of a command's ID, key and digest."""
 
 
 class Message(msgspec.Struct, frozen=True, tag_field="op", omit_defaults=True):
-    """One message; its field ``op`` says which. Fields that a reader does not know are ignored."""
+    """Base class of stream messages. The field ``op`` gives the type. Readers ignore unknown fields."""
 
 
 # --- from the server ---------------------------------------------------------------------------
 
 
 class Hello(Message, frozen=True, tag="hello"):
-    """The server's first word."""
+    """The server's first message, which describes the protocol's options and limits."""
 
     protocol: str
     epoch: int
-    """Which start of the engine this is: another epoch means that nothing known still holds."""
+    """Identifier of this engine start. If it changes, the client must discard its state."""
     hz: tuple[int, ...] = CLASSES
-    """The rate classes; ``Start`` names one."""
+    """The available update rates, from which ``Start`` selects one."""
     lanes: tuple[str, ...] = ()
-    """The lanes of events; ``Start`` names those that are wanted."""
+    """The available event lanes, to which ``Start`` can subscribe."""
     scope: str = ""
-    """What the token allows: viewer, operator or admin."""
+    """The scope of the client's token: viewer, operator or admin."""
     limits: dict[str, int] = {}
-    """``message`` and ``command`` in bytes, ``ring`` in states, ``events`` kept."""
+    """Server limits: ``message`` and ``command`` sizes in bytes, kept states (``ring``) and ``events``."""
     columns: dict[str, tuple[str, ...]] = {}
-    """For each kind of row, the names of its columns in order: what the binary form leaves out."""
+    """The ordered column names of each row type, which the binary encoding omits."""
     cluster_epoch: int = 0
-    """The epoch for which commands are signed now."""
+    """The cluster epoch for which commands must currently be signed."""
 
 
 class Snapshot(Message, frozen=True, tag="snapshot"):
-    """The whole state as of ``seq``."""
+    """The complete state with the sequence number ``seq``."""
 
     epoch: int
     seq: int
     state: ScreenState
     gap: bool = False
-    """Whether updates were left out before it, because this screen was too slow."""
+    """Whether updates were skipped before this snapshot because the client was too slow."""
     skipped: int = 0
-    """How many."""
+    """Number of skipped updates."""
 
 
 class TimelineGrowth(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Forget the ``drop`` oldest entries, then append."""
+    """A change to the timeline: remove the ``drop`` oldest entries, then add those in ``append``."""
 
     drop: int = 0
     append: tuple[TimelineEntry, ...] = ()
 
 
 class LedgerGrowth(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Forget the ``drop`` oldest rows, then append."""
+    """A change to the ledger list: remove the ``drop`` oldest rows, then add those in ``append``."""
 
     drop: int = 0
     append: tuple[LedgerRow, ...] = ()
 
 
 class Changes(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What differs between two states; a section that is not there has not changed."""
+    """The differences between two states. An absent section is unchanged."""
 
     at_ms: int
     swarm: SwarmRow | msgspec.UnsetType | None = msgspec.UNSET
@@ -137,12 +140,12 @@ class Changes(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def only_time(self) -> bool:
-        """Whether nothing but the time has changed."""
+        """Whether only the timestamp has changed."""
         return self == Changes(at_ms=self.at_ms)
 
 
 class Delta(Message, frozen=True, tag="delta"):
-    """What changed between the state numbered ``base`` and the one numbered ``seq``."""
+    """The changes from the state numbered ``base`` to the state numbered ``seq``."""
 
     epoch: int
     base: int
@@ -151,7 +154,7 @@ class Delta(Message, frozen=True, tag="delta"):
 
 
 class Reply(Message, frozen=True, tag="reply"):
-    """What became of a ``Command``: taken on its way into the log, or not, and why."""
+    """The reply to a ``Command``: whether it was accepted for submission and, if not, the reason."""
 
     id: str
     accepted: bool
@@ -159,7 +162,7 @@ class Reply(Message, frozen=True, tag="reply"):
 
 
 class Lane(StrEnum):
-    """The lanes of events: nothing in them is left out without being told."""
+    """The event channels that a client can subscribe to. Any lost events are reported to the client."""
 
     TIMELINE = "timeline"
     LEDGER = "ledger"
@@ -170,69 +173,69 @@ LANES = tuple(Lane)
 
 
 class Event(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One event of one lane; the field that is named like the lane holds it."""
+    """One event of one lane. The field with the lane's name holds its content."""
 
     lane: Lane
     incident: str = ""
-    """Key of the incident, for the timeline."""
+    """The incident's key, for timeline events."""
     timeline: TimelineEntry | None = None
     ledger: LedgerRow | None = None
     trace: TraceEvent | None = None
 
 
 class Events(Message, frozen=True, tag="events"):
-    """What happened on the wanted lanes after event ``after``, up to and with ``upto``."""
+    """The subscribed lanes' events with numbers greater than ``after``, up to and including ``upto``."""
 
     epoch: int
     after: int
     upto: int
     events: tuple[Event, ...]
-    """Those of lanes that were not asked for are missing, and only those."""
+    """The events in order. Only the events of unsubscribed lanes are omitted."""
 
 
 class EventsLost(Message, frozen=True, tag="events_lost"):
-    """The server does not keep the events ``first`` to ``last`` any more."""
+    """Notice that the server no longer has the events numbered ``first`` to ``last``."""
 
     first: int
     last: int
 
 
 class Status(Message, frozen=True, tag="status"):
-    """How the server treats this client now."""
+    """Notice that the server has changed this client's update rate."""
 
     hz: int
-    """Its rate class."""
+    """The client's new number of updates per second."""
     reason: str = ""
 
 
 ServerMessage = Hello | Snapshot | Delta | Events | EventsLost | Status | Reply
 
 
-# --- from the screen ---------------------------------------------------------------------------
+# --- from the client ------------------------------------------------------------------------------
 
 
 class Resume(msgspec.Struct, frozen=True):
-    """What a client that comes back still has."""
+    """The position from which a reconnecting client wants to continue."""
 
     epoch: int
     seq: int = 0
-    """The last state that it folded; 0 where it has none."""
+    """Sequence number of the last state that the client applied, or 0 if it has none."""
     eseq: int = 0
-    """The last event that it has seen."""
+    """Sequence number of the last event that the client received."""
 
 
 class Start(Message, frozen=True, tag="start"):
-    """The screen is ready for a snapshot, or to go on where it was."""
+    """The client's subscription request, which asks for a snapshot or resumes an earlier position."""
 
     hz: int = DEFAULT_HZ
-    """The class with at most so many updates a second."""
+    """The requested maximum number of updates per second."""
     lanes: tuple[Lane, ...] = ()
     resume: Resume | None = None
-    """Without it, events begin with the next one."""
+    """The position to resume from. If None, the client gets only future events."""
 
 
 class Ack(Message, frozen=True, tag="ack"):
-    """Said once a second: what has been shown, whatever the buffers between us still hold."""
+    """The client's report, sent once a second, of the state and event that it has actually processed."""
 
     seq: int
     eseq: int = 0
@@ -240,23 +243,26 @@ class Ack(Message, frozen=True, tag="ack"):
 
 
 class Resync(Message, frozen=True, tag="resync"):
-    """The screen has missed something and asks for a snapshot."""
+    """The client's request for a new snapshot after it has missed an update."""
 
 
 class Command(Message, frozen=True, tag="command"):
-    """An operator's signed submission, to be relayed as it is."""
+    """An operator's signed submission, which the server relays unchanged."""
 
     id: str
-    """The operation's ``command``, so that the reply can be told apart."""
+    """The operation's ``command`` ID, by which the client matches the reply."""
     payload: bytes
-    """The encoded ``Signed`` submission, or order of a deployment or a drill."""
+    """The encoded ``Signed`` submission, deployment command or drill command."""
     key: str = ""
-    """Names the wish rather than the message: the same key gets the same reply and happens once."""
+    """Idempotency key. Commands with the same key run once and get the same reply."""
     seen: str = ""
-    """Hexadecimal digest of the plan that the operator saw, where the command is about a plan."""
+    """Hexadecimal digest of the plan that the operator saw, if the command concerns a plan."""
     about: str = ""
-    """``deploy`` for a signed ``DeployOrder``, ``drill`` for a ``DrillOrder``, ``wish`` and ``reading``
-    for what commands ask of an engine; empty for the log."""
+    """The kind of payload. Empty for a submission to the consensus log.
+
+    It is ``deploy`` for a signed ``DeployOrder``, ``drill`` for a ``DrillOrder``, and ``wish`` or
+    ``reading`` for a CLI request to the engine.
+    """
 
 
 ClientMessage = Start | Resync | Ack | Command
@@ -267,15 +273,15 @@ _from_client = msgspec.json.Decoder(ClientMessage)
 
 
 def encode_message(message: ServerMessage | ClientMessage) -> bytes:
-    """The JSON bytes of a message. Numbers in it must be finite."""
+    """Encode a message as JSON. All numbers in it must be finite."""
     return _encoder.encode(message)
 
 
 def decode_from_server(data: bytes | str) -> ServerMessage:
-    """The server's message in ``data``.
+    """Decode a JSON message from the server.
 
     Raises:
-        Malformed: not JSON, of another shape, or too long.
+        Malformed: The data is not JSON, does not match a message type or is too long.
     """
     if len(data) > MAX_DOWNSTREAM_BYTES:
         raise Malformed(f"{len(data)} bytes are over the limit of {MAX_DOWNSTREAM_BYTES}")
@@ -288,10 +294,10 @@ def decode_from_server(data: bytes | str) -> ServerMessage:
 
 
 def decode_from_client(data: bytes | str) -> ClientMessage:
-    """The screen's message in ``data``.
+    """Decode a JSON message from a client.
 
     Raises:
-        Malformed: not JSON, of another shape, or too long.
+        Malformed: The data is not JSON, does not match a message type or is too long.
     """
     if len(data) > MAX_UPSTREAM_BYTES:
         raise Malformed(f"{len(data)} bytes are over the limit of {MAX_UPSTREAM_BYTES}")

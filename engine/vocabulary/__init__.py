@@ -1,12 +1,13 @@
-"""The words of Incident Commander: one word for one thing, on the wire, in the ledger and on screens.
+"""The core data types, which are shared by the network protocols, the ledger and the UI clients.
 
-Every type here is an immutable value. What the swarm agrees on is an ``Operation``; an operation
-travels inside a ``Submission`` signed by its author, and an incident is a fold of the ordered
-submissions (``engine.council``). Nothing raw goes in: typed values, templates and digests only.
+All types are immutable. The swarm agrees on an ``Operation``, which is carried in a ``Submission``
+signed by its author. The state machine (``engine.council``) derives incidents by applying the
+submissions in consensus order. Operations contain only typed values, log templates and digests,
+never raw telemetry.
 
-Units stand last in a name (``not_after_ms``); shares and scores are integers per mille, so that a
-fold never depends on floating point. What was added after the first format says so; until a cluster
-is upgraded, its log holds none of it.
+Names end in their unit (``not_after_ms``). Fractions and scores are integers in thousandths, so
+that the state machine never depends on floating point. Types added after the first log format are
+marked as such, and do not appear in a cluster's log until the cluster is upgraded.
 """
 
 from engine.vocabulary.findings import (

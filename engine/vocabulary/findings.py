@@ -1,4 +1,4 @@
-"""What agents, the actuator and the probe have ordered: what they saw, judged and did."""
+"""The operations that agents, the actuator and the SLO probe submit: observations, votes and results."""
 
 from engine.vocabulary.kinds import Alteration, Doer, OutcomeKind, Step, Verdict
 from engine.vocabulary.names import (
@@ -24,21 +24,21 @@ from engine.vocabulary.seen import (
 
 
 class Opened(Value, frozen=True, tag="opened"):
-    """Detection claims that something is wrong."""
+    """An agent's report that it has detected anomalies, which starts a new incident."""
 
     incident: IncidentKey
     anomalies: tuple[Anomaly, ...]
 
 
 class Corroborated(Value, frozen=True, tag="corroborated"):
-    """An agent sees it too, in its own window."""
+    """An agent's confirmation that its own telemetry also shows the incident."""
 
     incident: IncidentKey
     anomalies: tuple[Anomaly, ...]
 
 
 class Diagnosed(Value, frozen=True, tag="diagnosed"):
-    """A ranking of hypotheses; empty says "inconclusive"."""
+    """An agent's ranked root-cause hypotheses. An empty list means that the diagnosis is inconclusive."""
 
     incident: IncidentKey
     attempt: int
@@ -47,10 +47,10 @@ class Diagnosed(Value, frozen=True, tag="diagnosed"):
 
 
 class Warned(Value, frozen=True, tag="warned"):
-    """A forecast that a limit will be crossed."""
+    """An agent's forecast that a signal will cross a limit."""
 
     incident: IncidentKey
-    """Of the form ``fleet/subject#number``, like an incident's; a warning may become one."""
+    """The warning's key, of the form ``fleet/subject#number``. A warning may turn into an incident."""
     signal: Signal
     crosses_at_ms: int
     earliest_ms: int
@@ -58,7 +58,7 @@ class Warned(Value, frozen=True, tag="warned"):
 
 
 class Proposed(Value, frozen=True, tag="proposed"):
-    """A plan put to the council."""
+    """An agent's proposal of a remediation plan, on which the agents then vote."""
 
     incident: IncidentKey
     attempt: int
@@ -66,29 +66,29 @@ class Proposed(Value, frozen=True, tag="proposed"):
 
 
 class Assessed(Value, frozen=True, tag="assessed"):
-    """One agent's accept, reject or abstention on a proposal, for reasons of its own."""
+    """One agent's vote on a proposal (accept, reject or abstain), based on its own evidence."""
 
     incident: IncidentKey
     proposal: Digest
-    """``digest_of`` the ``Proposed`` operation with its author: see ``engine.council``."""
+    """The ``digest_of`` the ``Proposed`` operation and its author (see ``engine.council``)."""
     verdict: Verdict
     score_permille: int
     evidence: tuple[Evidence, ...] = ()
 
 
 class Certified(Value, frozen=True, tag="certified"):
-    """An agent's signature over the ``CertificateBody`` that its own fold arrived at."""
+    """An agent's signature over the ``CertificateBody`` that its own state machine computed."""
 
     incident: IncidentKey
     proposal: Digest
     body: Digest
     """SHA-256 of the encoded ``CertificateBody``."""
     signature: bytes
-    """Ed25519 (RFC 8032) over the encoded body, in the domain of certificates."""
+    """Ed25519 signature (RFC 8032) over the encoded body, in the signature domain for certificates."""
 
 
 class Probed(Value, frozen=True, tag="probed"):
-    """The SLO probe's word: green or red, and for how long."""
+    """The SLO probe's report of whether the SLO is met, and how long that status has lasted."""
 
     subject: str
     counter: int
@@ -97,18 +97,18 @@ class Probed(Value, frozen=True, tag="probed"):
 
 
 class Acted(Value, frozen=True, tag="acted"):
-    """The actuator reports what came of one step of a certified plan."""
+    """The actuator's report of the outcome of one step of a certified plan."""
 
     certificate: Digest
     """SHA-256 of the encoded ``CertificateBody``."""
     step: int
     outcome: OutcomeKind
     generation: Generation | None = None
-    """The run that the step left behind, where it is known."""
+    """The service's process instance after the step, if it is known."""
 
 
 class Undone(Value, frozen=True, tag="undone"):
-    """The actuator reports what came of one step of a certified plan's undo."""
+    """The actuator's report of the outcome of one step of a certified plan's undo."""
 
     certificate: Digest
     step: int
@@ -116,21 +116,21 @@ class Undone(Value, frozen=True, tag="undone"):
 
 
 class Worse(Value, frozen=True, tag="worse"):
-    """An agent's window, begun after the action, looks worse than before it."""
+    """An agent's report that its telemetry since the action is worse than before the action."""
 
     incident: IncidentKey
     attempt: int
 
 
 class Recovered(Value, frozen=True, tag="recovered"):
-    """An agent's window, begun after the action, is back to habit."""
+    """An agent's report that its telemetry since the action is back to the baseline."""
 
     incident: IncidentKey
     attempt: int
 
 
 class Elapsed(Value, frozen=True, tag="elapsed"):
-    """An agent's own monotonic clock says that a step has had its time."""
+    """An agent's report that an incident step has timed out by its own monotonic clock."""
 
     incident: IncidentKey
     attempt: int
@@ -138,7 +138,7 @@ class Elapsed(Value, frozen=True, tag="elapsed"):
 
 
 class Convicted(Value, frozen=True, tag="convicted"):
-    """Proof against an agent: two conflicting messages that it signed."""
+    """Proof that an agent is Byzantine: two conflicting messages that it signed."""
 
     culprit: AgentId
     kind: str
@@ -146,37 +146,37 @@ class Convicted(Value, frozen=True, tag="convicted"):
     second: bytes
 
 
-# --- from format 2 on ------------------------------------------------------------------------------
+# --- since log format 2 ---------------------------------------------------------------------------
 
 
 class Sighted(Grown, frozen=True, tag="sighted"):
-    """An agent has seen a service at its orchestrator that the fleet in force does not have."""
+    """An agent's report of a service that the orchestrator runs but the current fleet does not list."""
 
     service: ServiceName
-    """As the fleet would call it."""
+    """The name that the service would have in the fleet."""
     kind: str = "http"
     release: str = ""
     shown: str = ""
-    """Its name as people write it, where that is another."""
+    """The service's display name, if it differs from ``service``."""
 
 
 class Lapsed(Grown, frozen=True, tag="lapsed"):
-    """An agent's own clock says that planned work, or an acknowledgement, has had its time."""
+    """An agent's report that a maintenance window or an acknowledgement has expired by its own clock."""
 
     operator: AuthorId
     command: CommandId
-    """Of the ``Paused`` or ``Acknowledged`` that is over."""
+    """The command ID of the expired ``Paused`` or ``Acknowledged`` operation."""
 
 
 class Summed(Grown, frozen=True, tag="summed"):
-    """An agent's digest of the council's whole state after an entry: a quorum of them proves it."""
+    """An agent's digest of the state machine's state after an entry. A quorum of them proves that state."""
 
     number: int
     state: Digest
 
 
 class Explained(Grown, frozen=True, tag="explained"):
-    """The actuator says in words of its own why a step was not done; it comes before the report."""
+    """The actuator's free-text reason why a step was not done. It precedes the step's outcome report."""
 
     certificate: Digest
     step: int
@@ -184,11 +184,11 @@ class Explained(Grown, frozen=True, tag="explained"):
     undo: bool = False
 
 
-# --- from format 3 on ------------------------------------------------------------------------------
+# --- since log format 3 ---------------------------------------------------------------------------
 
 
 class Cited(Grown, frozen=True, tag="cited"):
-    """An agent names what shows it the trouble; the incident is not over before that says so."""
+    """An agent's list of the sources that show the failure. The incident stays open until they clear."""
 
     SINCE = 3
     incident: IncidentKey
@@ -196,7 +196,7 @@ class Cited(Grown, frozen=True, tag="cited"):
 
 
 class Cleared(Grown, frozen=True, tag="cleared"):
-    """An agent has heard good of these, after the last bad: they show it no trouble any more."""
+    """An agent's report that these sources have been healthy since they last showed the failure."""
 
     SINCE = 3
     incident: IncidentKey
@@ -204,7 +204,7 @@ class Cleared(Grown, frozen=True, tag="cleared"):
 
 
 class Eased(Grown, frozen=True, tag="eased"):
-    """An agent saw the trouble going before anything was done: what was done then did not end it."""
+    """An agent's report that recovery began before the action, so the action did not cause it."""
 
     SINCE = 3
     incident: IncidentKey
@@ -212,7 +212,7 @@ class Eased(Grown, frozen=True, tag="eased"):
 
 
 class Outdated(Grown, frozen=True, tag="outdated"):
-    """An agent sees that what a plan would act on is gone, or that a freeze has outlasted the plan."""
+    """An agent's report that a plan's target no longer exists, or that the plan expired in a freeze."""
 
     SINCE = 3
     incident: IncidentKey
@@ -220,46 +220,46 @@ class Outdated(Grown, frozen=True, tag="outdated"):
 
 
 class Altered(Grown, frozen=True, tag="altered"):
-    """An agent has read from a service's orchestrator what became of its runs, and by whom."""
+    """An agent's report of a change to a service and of its initiator, as read from the orchestrator."""
 
     SINCE = 3
     service: ServiceName
     what: Alteration
     by: Doer
     at_ms: int
-    """Unix milliseconds, as the orchestrator recorded it: the same for all who read it."""
+    """The orchestrator's timestamp of the change in Unix milliseconds, which is the same for all agents."""
     old: str = ""
-    """What it was before, where there is a value: a release, a number of runs, a configuration."""
+    """The previous value, if there is one: a release, a replica count or a configuration."""
     new: str = ""
 
 
 class ActedAlone(Grown, frozen=True, tag="acted-alone"):
-    """Hands tell what they did by a standing permission, while nobody else could be reached."""
+    """An executor's report of an action taken under a standing permission while it was partitioned."""
 
     SINCE = 3
     service: ServiceName
     repair: str
-    """As the catalogue calls it."""
+    """The action's name in the catalogue."""
     at_ms: int
     outcome: OutcomeKind
 
 
 class Expired(Grown, frozen=True, tag="expired"):
-    """An agent's own clock says that an invitation has had its time."""
+    """An agent's report that an invitation has expired by its own clock."""
 
     SINCE = 3
     name: AuthorId
 
 
 class Told(Grown, frozen=True, tag="told"):
-    """What is only told, and decides nothing: what users felt, who was called, who answered.
+    """An informational record that affects no decision, such as user impact or who was paged.
 
-    The kinds are open: who does not know one shows its facts as they are.
+    The set of kinds is open. A reader that does not know a kind displays its facts unchanged.
     """
 
     SINCE = 3
     kind: str
     at_ms: int
     incident: IncidentKey = IncidentKey("")
-    """Empty where it is about none."""
+    """The related incident. Empty if the record does not concern an incident."""
     facts: tuple[Fact, ...] = ()

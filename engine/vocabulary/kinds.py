@@ -1,10 +1,10 @@
-"""The kinds that are told apart: of faults, risks, answers, steps and signals."""
+"""The enumerations used in operations: roles, faults, risks, votes, incident steps and signals."""
 
 from enum import StrEnum
 
 
 class Role(StrEnum):
-    """What an agent is there for; every agent binary holds every role's brain, to act as deputy."""
+    """An agent's main responsibility. Every agent has the logic of all roles, so it can stand in."""
 
     DETECTION = "detection"
     DIAGNOSIS = "diagnosis"
@@ -14,42 +14,42 @@ class Role(StrEnum):
 
 
 class FaultKind(StrEnum):
-    """What kind of thing is wrong with a service."""
+    """The kind of fault that a service has."""
 
     CRASH = "crash"
-    """The process is gone or does not accept connections."""
+    """The process has exited or does not accept connections."""
     HANG = "hang"
-    """The process is there and does not answer."""
+    """The process is running but does not respond."""
     BAD_DEPLOY = "bad-deploy"
-    """A release that went live fails requests."""
+    """A newly deployed release causes requests to fail."""
     ERRORS = "errors"
-    """Requests fail and neither a crash nor a release explains it."""
+    """Requests fail, and neither a crash nor a release explains it."""
     SLOW = "slow"
-    """Answers come late."""
+    """Responses are slow."""
     LEAK = "leak"
-    """It uses up something bounded, and goes on doing so."""
-    # The following count from format 2 on.
+    """The service steadily consumes more of a limited resource."""
+    # The following are valid since log format 2.
     BAD_SETTINGS = "bad-settings"
-    """A configuration that went live fails requests; its release is as before."""
+    """A new configuration causes requests to fail, while the release is unchanged."""
     LOCKED = "locked"
-    """Sessions wait for one that holds a lock."""
+    """Database sessions are blocked by a session that holds a lock."""
     USED_UP = "used-up"
-    """Something bounded is used up: connections, files, a disk, a cache, a quota."""
+    """A limited resource is exhausted: connections, file descriptors, a disk, a cache or a quota."""
     UNREACHABLE = "unreachable"
-    """It works, and a network, a name or a proxy keeps its callers from it."""
+    """The service works, but a network, DNS or proxy problem keeps its callers from reaching it."""
     REFUSED = "refused"
-    """A credential has expired or was taken back."""
+    """A credential has expired or was revoked."""
     OVERLOADED = "overloaded"
-    """More is asked of it than it can do, or the same again and again."""
-    # The following count from format 3 on.
+    """The service gets more requests than it can handle, or the same requests repeatedly."""
+    # The following are valid since log format 3.
     BACKLOG = "backlog"
-    """What waits for it only grows."""
+    """The service's queue of pending work keeps growing."""
     FAILED = "failed"
-    """A job ended without having done its work."""
+    """A job exited without completing its work."""
 
 
 class Risk(StrEnum):
-    """How much can go wrong when a plan is carried out; decides the threshold and the policy."""
+    """The risk of executing a plan, which determines the vote threshold and the applicable policy."""
 
     LOW = "low"
     MEDIUM = "medium"
@@ -57,19 +57,19 @@ class Risk(StrEnum):
 
 
 class Policy(StrEnum):
-    """How much the swarm may do alone, by risk."""
+    """The swarm's level of autonomy for a risk level: observe only, ask for approval, or act."""
 
     OBSERVE = "observe"
     ASK = "ask"
     AUTO = "auto"
 
     def stricter(self, other: "Policy") -> "Policy":
-        """Of two, the one that lets the swarm do less alone."""
+        """Return whichever of the two policies gives the swarm less autonomy."""
         return min(self, other, key=list(Policy).index)
 
 
 class Verdict(StrEnum):
-    """One agent's answer to a proposal."""
+    """One agent's vote on a proposed plan."""
 
     ACCEPT = "accept"
     REJECT = "reject"
@@ -77,7 +77,7 @@ class Verdict(StrEnum):
 
 
 class OutcomeKind(StrEnum):
-    """What came of an action, as the actuator observed it."""
+    """The outcome of an action, as observed by the actuator."""
 
     DONE = "done"
     NOT_DONE = "not-done"
@@ -85,13 +85,13 @@ class OutcomeKind(StrEnum):
 
 
 class Step(StrEnum):
-    """A stage of an incident that somebody has to take, and that can elapse."""
+    """A stage in the handling of an incident. Each stage can time out."""
 
     CORROBORATE = "corroborate"
     DIAGNOSE = "diagnose"
     PROPOSE = "propose"
     PLAN = "plan"
-    """To have any plan at all, a deputy's included."""
+    """The stage of obtaining any plan at all, including one from a stand-in agent."""
     ASSESS = "assess"
     APPROVE = "approve"
     CERTIFY = "certify"
@@ -104,38 +104,38 @@ class SignalKind(StrEnum):
     """What a signal measures."""
 
     ERRORS = "errors"
-    """Share of requests that failed."""
+    """Fraction of requests that failed."""
     LATENCY = "latency"
-    """Share of requests slower than the SLO allows."""
+    """Fraction of requests that were slower than the SLO allows."""
     TRAFFIC = "traffic"
-    """Requests a second."""
+    """Requests per second."""
     LIVENESS = "liveness"
-    """Whether the process is there and answers its health question."""
+    """Whether the process is running and passes its health check."""
     RELEASE = "release"
-    """Which release is live."""
+    """The currently deployed release."""
     LOGS = "logs"
     """How often a log template appears."""
     ALERT = "alert"
-    """Whether another system's alert about the service fires."""
+    """Whether another system's alert about the service is firing."""
     MEMORY = "memory"
-    """This and the following: the used share of something that is bounded."""
+    """Fraction of the memory limit in use. The following resource kinds are also such fractions."""
     DISK = "disk"
     FILES = "files"
-    """Open files and sockets, of those that the process may have."""
+    """Open files and sockets, as a fraction of the process's limit."""
     POOL = "pool"
-    """Connections in use, of those that a pool may have."""
+    """Connections in use, as a fraction of the pool's size."""
     QUEUE = "queue"
     QUOTA = "quota"
     PROCESSOR = "processor"
-    """Of what it may use. This and the following count from format 2 on."""
+    """CPU usage as a fraction of the limit. This and the following kinds are valid since log format 2."""
     RESTARTS = "restarts"
-    """How often its orchestrator started it anew."""
+    """How often the orchestrator has restarted the service."""
     EVENTS = "events"
-    """What its orchestrator says of it: a state, a reason, a condition."""
+    """The orchestrator's reports about the service: a state, a reason or a condition."""
 
     @property
     def is_bounded(self) -> bool:
-        """Whether it is a share of something that can be used up."""
+        """Whether the signal measures the used fraction of a limited resource."""
         return self in _BOUNDED
 
 
@@ -153,69 +153,69 @@ _BOUNDED = frozenset(
 
 
 class Knob(StrEnum):
-    """What an ``Adjust`` turns: something of a service with a value that can be put back."""
+    """The runtime parameter of a service that an ``Adjust`` action sets and that can be reverted."""
 
     SETTINGS = "settings"
-    """Which configuration is live, by its name or digest."""
+    """The active configuration, identified by its name or digest."""
     REPLICAS = "replicas"
-    """How many runs of it there are."""
+    """The number of the service's replicas."""
     ROUTE = "route"
-    """By which of several ways a caller reaches it."""
+    """The route, among several, by which a caller reaches the service."""
     CACHE_MB = "cache-mb"
     RETRIES = "retries"
-    """How often it asks again when a request fails."""
+    """The number of times that the service retries a failed request."""
     ADMITTED = "admitted"
-    """Share of requests that it takes, per mille; the rest is turned away at once."""
+    """The thousandths of requests that the service admits. The rest are rejected immediately."""
     INSTANCE = "instance"
-    """Whether one run of several gets requests: ``in`` or ``out``."""
+    """Whether one of several replicas receives requests: ``in`` or ``out``."""
 
 
 class Duty(StrEnum):
-    """What an operator may order. Each may do what stands above it, too."""
+    """An operator's role, which limits their commands. Each role includes the ones listed before it."""
 
     ANSWER = "answer"
-    """Acknowledge, note, and end an incident that people have in hand."""
+    """May acknowledge, add notes and close an incident that people are handling."""
     RESPOND = "respond"
-    """Approve, refuse, undo, take over, pause, freeze and thaw."""
+    """May also approve, reject, undo, take over, start maintenance windows, freeze and unfreeze."""
     GOVERN = "govern"
-    """Change policy, fleet, catalogue, keys, and who the operators are."""
+    """May also change the policy, the fleet, the catalogue, the keys and the list of operators."""
 
 
 class Ending(StrEnum):
-    """How people ended an incident."""
+    """The reason with which an operator closed an incident manually."""
 
     MENDED = "mended"
     FALSE_ALARM = "false-alarm"
     DUPLICATE = "duplicate"
 
 
-# --- from format 3 on ------------------------------------------------------------------------------
+# --- since log format 3 ---------------------------------------------------------------------------
 
 
 class SourceKind(StrEnum):
-    """By what an agent sees that something is wrong."""
+    """The kind of telemetry source through which an agent observes a failure."""
 
     PROMISE = "promise"
-    """What users get at the address that is promised to them."""
+    """The synthetic probe of the user-facing URL."""
     HEALTH = "health"
-    """What a service answers to its health question."""
+    """The service's health check."""
     ORCHESTRATOR = "orchestrator"
-    """What runs the service says that it is gone, or why it does not work."""
+    """The orchestrator's report that the service is down or of why it is failing."""
     ALERT = "alert"
     REQUESTS = "requests"
-    """Requests that others make to it."""
+    """Real requests from the service's callers."""
     LOGS = "logs"
     METRICS = "metrics"
 
 
 class Alteration(StrEnum):
-    """What happened to the runs of a service."""
+    """The kind of change to a service's process instances."""
 
     STARTED = "started"
     ENDED = "ended"
-    """It had done its work."""
+    """The process exited after completing its work."""
     CRASHED = "crashed"
-    """It ended, and nobody had asked for that."""
+    """The process exited unexpectedly."""
     STOPPED = "stopped"
     RESTARTED = "restarted"
     RELEASED = "released"
@@ -224,7 +224,7 @@ class Alteration(StrEnum):
 
 
 class Doer(StrEnum):
-    """Who or what altered the runs of a service."""
+    """The initiator of a change to a service's process instances."""
 
     SWARM = "swarm"
     PERSON = "person"
@@ -234,9 +234,9 @@ class Doer(StrEnum):
 
 
 class Post(StrEnum):
-    """What somebody with a key of his own does beside agents, operators and the engine's processes."""
+    """The role of a key holder that is not an agent, an operator or one of the engine's processes."""
 
     HANDS = "hands"
-    """Carries certificates out at the services that are its own."""
+    """An executor, which carries out certified plans on the services of its own node."""
     WATCHER = "watcher"
-    """Says from outside whether promises to users are kept."""
+    """An external monitor, which probes the user-facing URLs from outside."""

@@ -1,4 +1,4 @@
-"""What the log holds: operations in signed submissions, ordered in entries, and certificates."""
+"""The contents of the consensus log: operations, signed submissions, entries and certificates."""
 
 from typing import Annotated
 
@@ -122,42 +122,42 @@ Operation = (
 class Submission(
     msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
 ):
-    """What an author asks to have ordered; its encoding is what the author signs."""
+    """Operations that an author submits for consensus ordering. The author signs its encoding."""
 
     cluster: Digest
     epoch: int
     author: AuthorId
     counter: int
-    """Strictly rising per author; the pair (author, counter) names the submission for ever."""
+    """Strictly increasing per author, so the pair (author, counter) uniquely identifies the submission."""
     operations: tuple[Operation, ...]
 
 
 class Signed(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
-    """Encoded bytes and an Ed25519 signature over them; who signed stands inside the bytes."""
+    """An encoded payload and an Ed25519 signature over it. The payload identifies the signer."""
 
     payload: bytes
     signature: Annotated[bytes, msgspec.Meta(min_length=64, max_length=64)]
 
 
 class CertificateBody(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What a quorum signs to let the actuator act: the design's certificate, field for field."""
+    """The data that a quorum of agents signs to authorize the actuator to execute a plan."""
 
     cluster: Digest
     epoch: int
     sequence_number: int
-    """Of the batch whose fold decided."""
+    """Sequence number of the batch in which the state machine reached the decision."""
     incident: IncidentKey
     attempt: int
     plan: Digest
     undo: Digest
     policy: Digest
     approval: Digest
-    """Digest of the ``Approved`` operation, or 32 zero bytes where policy asks for none."""
+    """Digest of the ``Approved`` operation, or 32 zero bytes if the policy requires no approval."""
     not_after_ms: int
 
 
 class Certificate(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The quorum of signatures that proves a decision, with the plan that it is about."""
+    """A decided plan, with the quorum of signatures that proves the decision."""
 
     body: CertificateBody
     plan: Plan
@@ -165,7 +165,7 @@ class Certificate(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
-    """One ordered batch with the proof that it was ordered: a row of the ledger."""
+    """One entry of the ledger: a batch of submissions and the proof that consensus ordered it."""
 
     sequence_number: int
     view: int

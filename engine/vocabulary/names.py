@@ -1,4 +1,4 @@
-"""What things are called, how long a text may be, and what every value of the log is built on."""
+"""Identifier types, size limits and the base classes of all values in the log."""
 
 from typing import NewType
 
@@ -10,30 +10,31 @@ AgentId = NewType("AgentId", AuthorId)
 """Name of one agent, for instance ``diagnosis-1``."""
 ServiceName = NewType("ServiceName", str)
 IncidentKey = NewType("IncidentKey", str)
-"""``fleet/subject#number``: the fleet, the alarmed service or SLO, and a running number."""
+"""An incident's key, ``fleet/subject#number``: the fleet, the affected service or SLO, and a counter."""
 CommandId = NewType("CommandId", str)
-"""An operator's name for one of his own commands; the first ordered one wins."""
+"""An ID that an operator assigns to a command. If it is repeated, the first one in the log wins."""
 Digest = NewType("Digest", bytes)
 """A SHA-256 digest, 32 bytes."""
 
 MAX_TEXT = 240
-"""Longest text, in characters, that an operation may carry: names, templates, an operator's note."""
+"""Maximum length in characters of any text in an operation: names, templates and notes."""
 MAX_ITEMS = 32
-"""Most elements that any list inside an operation may have."""
+"""Maximum number of elements in any list in an operation."""
 
 
 class Value(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
-    """A plain immutable value, part of an operation."""
+    """Base class of the immutable values that make up operations."""
 
     SINCE = 1
-    """The format from which on a log may hold it."""
+    """The first log format in which this type is allowed."""
 
 
 class Grown(Value, frozen=True, omit_defaults=True):
-    """A value that may gain fields: what has its default is left out of its bytes.
+    """Base class of values that can gain new fields, because default values are not encoded.
 
-    So one more field with a default leaves all stored bytes as they are, and canonical. A default
-    never changes, and a released ``Value`` never gains a field: new content is a new type of this kind.
+    Adding a field with a default therefore keeps all stored encodings unchanged and canonical.
+    Never change a default, and never add a field to a released ``Value``. Put new content into a
+    new subclass of this class.
     """
 
     SINCE = 2

@@ -1,11 +1,14 @@
-"""Operations by which nodes join with a reusable token. ``Dismissed`` revokes a token and ``Expired`` ends one."""
+"""Operations with which nodes join by using a reusable token.
+
+``Dismissed`` revokes such a token, and ``Expired`` reports its expiry.
+"""
 
 from engine.vocabulary.kinds import Policy
 from engine.vocabulary.names import AuthorId, CommandId, Grown
 
 
 class JoinTokenCreated(Grown, frozen=True, tag="join-token-created"):
-    """An operator's order for a key whose holders can add new nodes; takes effect with the next epoch."""
+    """An operator's command that registers a key whose holders can add nodes, from the next epoch on."""
 
     SINCE = 4
     command: CommandId
@@ -14,11 +17,11 @@ class JoinTokenCreated(Grown, frozen=True, tag="join-token-created"):
     claim: bytes
     """The key's own signature over the name, which proves possession."""
     mode: Policy
-    """The most that the swarm may do with the services of these nodes."""
+    """The highest level of autonomy that the swarm has over the services of these nodes."""
     until_ms: int
-    """Unix milliseconds; f+1 agents report when that time has come."""
+    """Expiry time in Unix milliseconds. The token expires once f+1 agents report that time as passed."""
     founding: bytes = b""
-    """The encoded bootstrap fleet, while no other was ordered: a charter holds only its digest."""
+    """The encoded bootstrap fleet, if it was never replaced. The epoch configuration has only its digest."""
 
 
 class NodeJoined(Grown, frozen=True, tag="node-joined"):

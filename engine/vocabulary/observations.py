@@ -1,4 +1,4 @@
-"""Operations with which agents record times and user impact (format 4). They decide nothing."""
+"""Operations with which agents record times and user impact (log format 4). They affect no decision."""
 
 from engine.vocabulary.names import Grown, IncidentKey
 

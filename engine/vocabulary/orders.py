@@ -1,4 +1,4 @@
-"""What people order: their word on a plan, on an incident, and on the swarm itself."""
+"""The operations that operators submit: commands on plans, on incidents and on the swarm itself."""
 
 from engine.vocabulary.kinds import Duty, Ending, Post
 from engine.vocabulary.names import (
@@ -14,7 +14,7 @@ from engine.vocabulary.names import (
 
 
 class Approved(Value, frozen=True, tag="approved"):
-    """An operator's yes to exactly the plan that he saw."""
+    """An operator's approval of exactly the plan that was displayed."""
 
     command: CommandId
     incident: IncidentKey
@@ -24,7 +24,7 @@ class Approved(Value, frozen=True, tag="approved"):
 
 
 class Refused(Value, frozen=True, tag="refused"):
-    """An operator's no to exactly the plan that he saw."""
+    """An operator's rejection of exactly the plan that was displayed."""
 
     command: CommandId
     incident: IncidentKey
@@ -33,19 +33,19 @@ class Refused(Value, frozen=True, tag="refused"):
 
 
 class Frozen(Value, frozen=True, tag="frozen"):
-    """An operator stops all automation."""
+    """An operator's command to freeze all automation."""
 
     command: CommandId
 
 
 class Thawed(Value, frozen=True, tag="thawed"):
-    """An operator lets automation go on."""
+    """An operator's command to unfreeze automation."""
 
     command: CommandId
 
 
 class TakenOver(Value, frozen=True, tag="taken-over"):
-    """An operator takes the incident into his own hands; the swarm only watches."""
+    """An operator's command to take manual control of an incident. The swarm then only monitors it."""
 
     command: CommandId
     incident: IncidentKey
@@ -53,7 +53,7 @@ class TakenOver(Value, frozen=True, tag="taken-over"):
 
 
 class Noted(Value, frozen=True, tag="noted"):
-    """An operator's remark for the record. It never influences a decision."""
+    """An operator's note on an incident. It never influences a decision."""
 
     command: CommandId
     incident: IncidentKey
@@ -61,7 +61,7 @@ class Noted(Value, frozen=True, tag="noted"):
 
 
 class UndoRequested(Value, frozen=True, tag="undo-requested"):
-    """An operator fires the undo of a plan that was carried out."""
+    """An operator's request to undo a plan that was executed."""
 
     command: CommandId
     incident: IncidentKey
@@ -70,41 +70,41 @@ class UndoRequested(Value, frozen=True, tag="undo-requested"):
 
 
 class Replaced(Value, frozen=True, tag="replaced"):
-    """An operator orders a new key in for an agent; takes effect with the next epoch."""
+    """An operator's command to replace an agent's key. It takes effect in the next epoch."""
 
     command: CommandId
     agent: AgentId
     public_key: bytes
     claim: bytes
-    """The new key's own signature over the agent's place, by which somebody proves to hold it."""
+    """The new key's signature over the identity of the agent that it replaces, which proves possession."""
 
 
 class Configured(Value, frozen=True, tag="configured"):
-    """An operator orders another policy in; takes effect with the next epoch."""
+    """An operator's command to replace the policy. It takes effect in the next epoch."""
 
     command: CommandId
     rules: bytes
-    """The encoded ``engine.cluster.policy.Rules``, which say nothing of the hand-over."""
+    """The encoded ``engine.cluster.policy.Rules``, which do not include the escalation settings."""
 
 
-# --- from format 2 on ------------------------------------------------------------------------------
+# --- since log format 2 ---------------------------------------------------------------------------
 
 
 class Acknowledged(Grown, frozen=True, tag="acknowledged"):
-    """A person has seen the incident and looks after it; it lapses after a time."""
+    """A person's acknowledgement that they are handling an incident. It expires at ``until_ms``."""
 
     command: CommandId
     incident: IncidentKey
     until_ms: int
-    """Unix milliseconds."""
+    """Expiry time in Unix milliseconds."""
     person: str = ""
-    """Who, as another tool gives it, where the teller says so for somebody."""
+    """The person's name in an external tool, if the notifier submits the acknowledgement for them."""
     way: str = ""
-    """By which tool."""
+    """The external tool (channel) through which the person acknowledged."""
 
 
 class Remarked(Grown, frozen=True, tag="remarked"):
-    """A person's note by way of another tool. It never influences a decision."""
+    """A person's note on an incident, sent through an external tool. It never influences a decision."""
 
     command: CommandId
     incident: IncidentKey
@@ -114,7 +114,7 @@ class Remarked(Grown, frozen=True, tag="remarked"):
 
 
 class Ended(Grown, frozen=True, tag="ended"):
-    """An operator ends an incident by hand."""
+    """An operator's command to close an incident manually."""
 
     command: CommandId
     incident: IncidentKey
@@ -124,24 +124,24 @@ class Ended(Grown, frozen=True, tag="ended"):
 
 
 class Paused(Grown, frozen=True, tag="paused"):
-    """An operator announces planned work: these services are watched, and not mended."""
+    """An operator's command to start a maintenance window, in which services are monitored but not fixed."""
 
     command: CommandId
     services: tuple[ServiceName, ...]
     until_ms: int
-    """Unix milliseconds; f+1 agents say when it has come."""
+    """End time in Unix milliseconds. The window ends once f+1 agents report that time as passed."""
     why: str = ""
 
 
 class Resumed(Grown, frozen=True, tag="resumed"):
-    """An operator ends planned work before its time."""
+    """An operator's command to end a maintenance window early."""
 
     command: CommandId
     services: tuple[ServiceName, ...]
 
 
 class Arranged(Grown, frozen=True, tag="arranged"):
-    """An operator orders another fleet in; takes effect with the next epoch."""
+    """An operator's command to replace the fleet manifest. It takes effect in the next epoch."""
 
     command: CommandId
     fleet: bytes
@@ -149,39 +149,39 @@ class Arranged(Grown, frozen=True, tag="arranged"):
 
 
 class Appointed(Grown, frozen=True, tag="appointed"):
-    """An operator gives somebody a key and a duty, or another one; takes effect with the next epoch."""
+    """An operator's command to register or change a key and its role. It takes effect in the next epoch."""
 
     command: CommandId
     name: AuthorId
     public_key: bytes
     claim: bytes
-    """The key's own signature over the name, by which somebody proves to hold it."""
+    """The key's own signature over the name, which proves possession."""
     duty: Duty | None = None
-    """None for a process that tells people and speaks for them."""
+    """The operator's role, or None for a notifier, which submits responses on behalf of people."""
 
 
 class Dismissed(Grown, frozen=True, tag="dismissed"):
-    """An operator takes somebody's key back; takes effect with the next epoch."""
+    """An operator's command to revoke a key. It takes effect in the next epoch."""
 
     command: CommandId
     name: AuthorId
 
 
 class Upgraded(Grown, frozen=True, tag="upgraded"):
-    """An operator orders another catalogue and fold in; takes effect with the next epoch."""
+    """An operator's command to upgrade the action catalogue and the log format, from the next epoch on."""
 
     command: CommandId
     catalogue: bytes
     """The encoded ``engine.cluster.catalogues.Catalogue``."""
 
 
-# --- from format 3 on ------------------------------------------------------------------------------
+# --- since log format 3 ---------------------------------------------------------------------------
 
 
 class Edited(Grown, frozen=True, tag="edited"):
-    """An operator changes parts of the fleet, each with the value that it replaces.
+    """An operator's edits to parts of the fleet manifest, each with the old value that it replaces.
 
-    So orders that are given at the same moment all hold, unless they change the same value.
+    Concurrent edits therefore all succeed, unless they change the same value.
     """
 
     SINCE = 3
@@ -191,7 +191,7 @@ class Edited(Grown, frozen=True, tag="edited"):
 
 
 class Enrolled(Grown, frozen=True, tag="enrolled"):
-    """An operator gives a key to hands or to a watcher; takes effect with the next epoch."""
+    """An operator's command to register an executor's or external monitor's key, from the next epoch on."""
 
     SINCE = 3
     command: CommandId
@@ -199,13 +199,13 @@ class Enrolled(Grown, frozen=True, tag="enrolled"):
     post: Post
     public_key: bytes
     claim: bytes
-    """The key's own signature over the name, by which somebody proves to hold it."""
+    """The key's own signature over the name, which proves possession."""
     place: str = ""
-    """The machine or site where it stands: hands act on the services that the fleet has there."""
+    """The member's node or site. An executor acts on the fleet's services on that node."""
 
 
 class Moved(Grown, frozen=True, tag="moved"):
-    """An operator says where an agent, hands or a watcher stand from the next epoch on."""
+    """An operator's command that moves an agent, executor or monitor to a node, from the next epoch on."""
 
     SINCE = 3
     command: CommandId
@@ -214,7 +214,7 @@ class Moved(Grown, frozen=True, tag="moved"):
 
 
 class Invited(Grown, frozen=True, tag="invited"):
-    """An operator has a one-time key ordered in, good only for putting a person's own in its place."""
+    """An operator's command to register a one-time key, which the invitee can only swap for their own."""
 
     SINCE = 3
     command: CommandId
@@ -222,16 +222,16 @@ class Invited(Grown, frozen=True, tag="invited"):
     public_key: bytes
     claim: bytes
     duty: Duty
-    """What that person may order then."""
+    """The role that the invited person gets after accepting."""
     until_ms: int
-    """Unix milliseconds; f+1 agents say when it has come."""
+    """Expiry time in Unix milliseconds. The key expires once f+1 agents report that time as passed."""
 
 
 class Accepted(Grown, frozen=True, tag="accepted"):
-    """Whoever holds a one-time key puts a key in its place that he alone has."""
+    """An invitee's command that replaces their one-time key with a key that only they hold."""
 
     SINCE = 3
     name: AuthorId
-    """His own, under which the one-time key was ordered in."""
+    """The invitee's name, under which the one-time key was registered."""
     public_key: bytes
     claim: bytes

@@ -1,4 +1,4 @@
-"""What can be done: typed repairs, and plans of them."""
+"""The typed remediation actions, and the plans that consist of them."""
 
 from engine.vocabulary.kinds import Knob, Risk
 from engine.vocabulary.names import Grown, ServiceName, Value
@@ -6,14 +6,14 @@ from engine.vocabulary.seen import Generation, Hypothesis
 
 
 class RestartService(Value, frozen=True, tag="restart-service"):
-    """End the named run of a service, if it is still there, and start a new one of that release."""
+    """Action that stops the given process instance, if it still runs, and starts the same release again."""
 
     service: ServiceName
     generation: Generation
 
 
 class RollBack(Value, frozen=True, tag="roll-back"):
-    """Replace the named run of a service by one of an earlier release that ran before it."""
+    """Action that replaces the given process instance with an earlier release that ran before it."""
 
     service: ServiceName
     generation: Generation
@@ -21,20 +21,20 @@ class RollBack(Value, frozen=True, tag="roll-back"):
 
 
 class Deploy(Value, frozen=True, tag="deploy"):
-    """Put the release that the undone action replaced back: the undo of a ``RollBack``."""
+    """Action that redeploys the release that a ``RollBack`` replaced. It is the undo of a rollback."""
 
     service: ServiceName
     to_release: str
 
 
 Action = RestartService | RollBack | Deploy
-"""What every release has hands for."""
+"""The actions that the executors of every release support."""
 
 
 class Adjust(Grown, frozen=True, tag="adjust"):
-    """Turn something of a service from one value to another; its undo turns it back.
+    """Action that changes a service's runtime parameter from ``old`` to ``new``. Its undo reverts it.
 
-    It is done only while the old value stands, and was done when the new one does.
+    It is executed only if the current value is ``old``, and counts as done once the value is ``new``.
     """
 
     service: ServiceName
@@ -42,63 +42,63 @@ class Adjust(Grown, frozen=True, tag="adjust"):
     old: str
     new: str
     about: str = ""
-    """Which one, where there are several: the caller whose way it is, or the run of several."""
+    """The affected caller (for a route) or replica (for an instance), if there are several."""
     lapses_s: int = 0
-    """After how long it goes back by itself; 0 for never."""
+    """Seconds after which the change is reverted automatically, or 0 for never."""
 
 
 class EndSession(Grown, frozen=True, tag="end-session"):
-    """End the one session of a database that others wait for, or all of the client that holds too many."""
+    """Action that ends a blocking database session, or all sessions of a client that holds too many."""
 
     service: ServiceName
     session: str
-    """Its number, or the name of the client."""
+    """The session's ID, or the client's name."""
     started_ms: int
-    """A session of the same name that began at another time is another one."""
+    """The session's start time, which distinguishes it from other sessions with the same ID."""
 
 
 class FlushCache(Grown, frozen=True, tag="flush-cache"):
-    """Empty the cache of the named run."""
+    """Action that empties the cache of the given process instance."""
 
     service: ServiceName
     generation: Generation
 
 
 Repair = Action | Adjust | EndSession | FlushCache
-"""What a plan may consist of; the catalogue in force says which of them may be proposed."""
+"""Any action that a plan can contain. The active catalogue defines which ones may be proposed."""
 
 
 class Reach(Grown, frozen=True):
-    """The services that may notice a plan, where they are too many to be named."""
+    """A plan's blast radius, if it has too many services to list them all."""
 
     first: tuple[ServiceName, ...]
-    """Those acted on and the nearest that reach them."""
+    """The services that the plan acts on, and their nearest callers."""
     more: int
 
 
 class Plan(Value, frozen=True):
-    """Typed actions with their expected effect, blast radius, risk and undo."""
+    """A remediation plan: typed actions with the hypothesis, blast radius, risk and undo."""
 
     actions: tuple[Repair, ...]
-    """Carried out in order; ``step`` in ``Acted`` counts from 0."""
+    """The actions, executed in order. ``Acted.step`` is a zero-based index into them."""
     undo: tuple[Repair, ...]
-    """Empty where the catalogue declares an action's undo as none."""
+    """The actions that revert the plan. Empty if the catalogue defines no undo for its actions."""
     hypothesis: Hypothesis
-    """What the plan is meant to mend."""
+    """The diagnosed fault that the plan is meant to fix."""
     blast_radius: tuple[ServiceName, ...] | Reach
-    """Services that may notice the actions."""
+    """The services that the actions may affect."""
     risk: Risk
     not_after_ms: int
-    """Unix milliseconds after which nobody may carry it out any more."""
+    """Expiry time in Unix milliseconds, after which the plan must not be executed."""
 
     @property
     def reached(self) -> tuple[ServiceName, ...]:
-        """The services that may notice it, as far as they are named."""
+        """The services in the blast radius that are listed by name."""
         return (
             self.blast_radius.first if isinstance(self.blast_radius, Reach) else self.blast_radius
         )
 
     @property
     def reached_unnamed(self) -> int:
-        """How many more may notice it."""
+        """Number of further services in the blast radius that are not listed by name."""
         return self.blast_radius.more if isinstance(self.blast_radius, Reach) else 0

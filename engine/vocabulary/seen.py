@@ -1,36 +1,36 @@
-"""What is seen: signals and what is strange about them, suspicions, and runs of a service."""
+"""Value types for observations: signals, anomalies, evidence, hypotheses and process instances."""
 
 from engine.vocabulary.kinds import FaultKind, SignalKind, SourceKind
 from engine.vocabulary.names import Grown, ServiceName, Value
 
 
 class Signal(Value, frozen=True):
-    """Name of one metric's stream: a service, or the call ``caller`` makes to it."""
+    """Identifier of one metric series: of a service, or of the calls from ``caller`` to that service."""
 
     service: ServiceName
     kind: SignalKind
     caller: str = ""
-    """Empty for a signal of the service itself."""
+    """The calling service. Empty for a signal of the service itself."""
 
 
 class Anomaly(Value, frozen=True):
-    """A signal off its habit."""
+    """A signal that deviates from its baseline."""
 
     signal: Signal
     observed_permille: int
     expected_permille: int
     samples: int
-    """How many requests, or scrapes, the observation rests on."""
+    """Number of requests or scrapes on which the observation is based."""
     likelihood_permille: int
-    """Probability, per mille, that the signal is really off its habit."""
+    """Probability, in thousandths, that the signal really deviates from its baseline."""
 
 
 class Evidence(Value, frozen=True):
-    """One reason for or against a hypothesis: a signal, a change or a log template's digest."""
+    """One piece of evidence for or against a hypothesis: a signal, a change or a log template."""
 
     signal: Signal
     weight_permille: int
-    """Signed: how far it moved the hypothesis, in thousandths of a natural-log odds unit."""
+    """The signed change in the hypothesis's log-odds (natural logarithm), in thousandths."""
     template: str = ""
     """A log template with typed placeholders in place of every variable part; never a raw line."""
 
@@ -45,32 +45,34 @@ class Hypothesis(Value, frozen=True):
 
 
 class Generation(Value, frozen=True):
-    """Which run of a service is meant: what an action's precondition names."""
+    """Identifier of one process instance of a service, which an action names as its precondition."""
 
     pid: int
-    """A process's id. Of a container, pod or unit: a number made of its own id, 48 bits long, which
-    tells two runs apart as well and fits every wire."""
+    """The process ID or, for a container, pod or unit, a 48-bit number derived from its own ID.
+
+    That number also distinguishes process instances, and fits into every wire format.
+    """
     started_ms: int
     """When the process started, in Unix milliseconds as its supervisor recorded it."""
     release: str
-    """As its orchestrator calls it; an image's id has 71 characters."""
+    """The release as the orchestrator names it. A container image ID has 71 characters."""
 
 
-# --- from format 3 on ------------------------------------------------------------------------------
+# --- since log format 3 ---------------------------------------------------------------------------
 
 
 class Source(Grown, frozen=True):
-    """What showed an agent that something is wrong, and so must show it that this is over."""
+    """A telemetry source that showed an agent a failure, and so must also confirm the recovery."""
 
     SINCE = 3
     kind: SourceKind
     service: ServiceName
     digest: bytes = b""
-    """Which of several: of an alert's name, an address or a template; never the words themselves."""
+    """Digest of the alert name, address or log template, if there are several. Never the text itself."""
 
 
 class Fact(Grown, frozen=True):
-    """One thing that is told, by name: a text, a number, or both."""
+    """One named item of an informational record: a text, a number or both."""
 
     SINCE = 3
     name: str

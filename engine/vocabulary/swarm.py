@@ -1,4 +1,4 @@
-"""What agents say of themselves beside the log: unverified, for screens only."""
+"""Status reports that agents send outside the consensus log. They are unverified and for display only."""
 
 import msgspec
 
@@ -6,56 +6,56 @@ from engine.vocabulary.names import AgentId, ServiceName
 
 
 class TraceEvent(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """One consensus message as its receiver saw it: unverified, bounded, for screens only."""
+    """One consensus message as recorded by its receiver. Unverified, bounded and for display only."""
 
     sender: AgentId
     receiver: AgentId
     kind: str
-    """What it is; ``passed-on prepare`` where another than its sender signed it."""
+    """The message type, such as ``prepare``, or ``passed-on prepare`` if another agent signed it."""
     view: int
     sequence_number: int
     digest: bytes
-    """First 8 bytes, enough to tell two apart on a screen."""
+    """The first 8 bytes of the digest, which are enough to tell two digests apart in a display."""
     sent_ns: int
-    """Sender's monotonic clock as the message says, 0 where it says nothing."""
+    """The send time by the sender's monotonic clock, as stated in the message, or 0 if it has none."""
     received_ns: int
     refused: str = ""
-    """Why it was dropped or refused; empty when it was taken."""
+    """The reason why the message was dropped or rejected. Empty if it was accepted."""
 
 
 class Vitals(msgspec.Struct, frozen=True, array_like=True):
-    """What an agent says of itself once a second: unverified, for screens only."""
+    """The status that an agent reports once a second. Unverified and for display only."""
 
     agent: AgentId
     view: int
     executed: int
-    """Sequence number up to which it has executed."""
+    """The highest sequence number that the agent has executed."""
     phase: str
-    """Where its replica is: idle, pre-prepared, prepared, committed, view-change."""
+    """The replica's consensus phase: idle, pre-prepared, prepared, committed or view-change."""
     window_age_ms: int
-    """Age of its newest observation; -1 before the first."""
+    """Age of the agent's newest observation, or -1 before the first one."""
     trace_dropped: int
     bus_dropped: int
     ready: bool
-    """Whether it sees the fleet and follows the log."""
+    """Whether the agent receives telemetry from the fleet and follows the log."""
 
 
 class Knows(msgspec.Struct, frozen=True, array_like=True):
-    """What an agent says of its release beside its vitals, now and then: unverified too."""
+    """An agent's periodic, unverified report of the log formats that its release supports."""
 
     agent: AgentId
     fold: int
-    """The newest format that it can follow."""
+    """The newest log format that the agent supports."""
 
 
 class Tried(msgspec.Struct, frozen=True, array_like=True):
-    """How an agent was served when it asked last as one of the users: unverified too."""
+    """An agent's unverified report of its latest synthetic probe of a user-facing URL."""
 
     agent: AgentId
     service: ServiceName
-    """Who answers users."""
+    """The user-facing service that was probed."""
     at_ms: int
-    """When the newest answer came."""
+    """Time at which the latest response arrived."""
     failing_ms: int
-    """When the first bad one was asked for since the last good one; 0 where the newest is good."""
+    """Start time of the first failed probe since the last success, or 0 if the latest one succeeded."""
     took_ms: int

@@ -1,1 +1,1 @@
-"""From a state to lines of coloured text, at any width (pure: no widget, no clock)."""
+"""Rendering of the state as lines of coloured text, at any width. No widgets, clock or I/O."""

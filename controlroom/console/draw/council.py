@@ -1,4 +1,4 @@
-"""The agents: who leads, where each replica is, who said what."""
+"""The agents panel: the primary, each replica's progress and each agent's vote."""
 
 from controlroom.console.draw.text import (
     ENGINE,
@@ -32,7 +32,7 @@ SILENT_S = 3.0
 
 
 def council_lines(state: ScreenState, width: int) -> tuple[Line, list[Line]]:
-    """The head and one line an agent."""
+    """Return the table header and one line per agent."""
     longest = max((len(agent) for agent in state.agents), default=9)
     at = max((len(agent.place) for agent in state.agents.values()), default=0)
     away = (Column("at", min(16, max(at, len(ENGINE))), 3),) if at else ()
@@ -46,7 +46,7 @@ def council_lines(state: ScreenState, width: int) -> tuple[Line, list[Line]]:
 
 
 def swarm_summary(state: ScreenState) -> str:
-    """How many votes decide, and how many may still lie or fail."""
+    """Return a one-line summary: quorum size, view, log position and number of dropped messages."""
     swarm = state.swarm
     if swarm is None:
         return "no swarm yet"
@@ -56,7 +56,7 @@ def swarm_summary(state: ScreenState) -> str:
 
 
 def ready_agents(state: ScreenState) -> int:
-    """Agents that are well."""
+    """Return the number of healthy agents."""
     return sum(agent.health is Health.OK for agent in state.agents.values())
 
 
@@ -89,5 +89,5 @@ def _cells(agent: AgentRow, *, asked: bool) -> dict[str, Span]:
 
 
 def _heard(age_s: float) -> Span:
-    # Below the alarm one word stands for every age, so that nothing flickers while all is well.
+    # Show "now" for every age below the threshold, so that a healthy row does not flicker.
     return Span(f"{age_s:.0f} s", Role.WARN) if age_s >= SILENT_S else Span("now", Role.DIM)

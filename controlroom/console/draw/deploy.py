@@ -1,4 +1,4 @@
-"""Environments, and what is done to the chosen one: as lines."""
+"""Text rendering of the Deploy mode: the environments and the selected one's latest run."""
 
 from collections.abc import Iterable
 from datetime import tzinfo
@@ -36,7 +36,7 @@ _COLUMNS = (
 
 
 def environment_lines(state: ScreenState, width: int) -> tuple[Line, list[Line]]:
-    """The head and one line an environment."""
+    """Return the table header and one line per environment."""
     columns = fitting(_COLUMNS, width)
     lines = [table_line(row.environment, _cells(row), columns, width) for row in rows_of(state)]
     return head_line(columns, width), lines or [
@@ -47,7 +47,7 @@ def environment_lines(state: ScreenState, width: int) -> tuple[Line, list[Line]]
 
 
 def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[Line]:
-    """Where the newest run of the chosen environment stands, and each of its stacks."""
+    """Return the status lines of the selected environment's latest run and of each of its stacks."""
     said = [Line("said", (Span(text, Role.DIM),)) for text in _told(row.said, width)] if row else []
     if row is None or not row.phase:
         nothing = "no run yet: a applies" if row is not None else "choose an environment"
@@ -66,7 +66,7 @@ def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[Li
 
 
 def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[Line]:
-    """Entries that begin with a word for their health, wrapped below their glyph."""
+    """Render entries that start with a health status, as a status symbol followed by wrapped text."""
     lines = []
     for number, entry in enumerate(entries):
         health, text = health_of(entry)
@@ -79,7 +79,7 @@ def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[Li
 
 
 def top_text(state: ScreenState, chosen: str) -> tuple[Span, ...]:
-    """The line above: what is deployed where, so that nobody deploys to the wrong place."""
+    """Return the top line, which names the target so that nobody deploys to the wrong one."""
     row = state.deploys.get(chosen)
     if row is None:
         return (Span(" DEPLOY ", Role.STRONG),)

@@ -1,4 +1,4 @@
-"""The fleet as its call graph: who is ill, and who suffers from whom."""
+"""The fleet panel: the call graph, the unhealthy services and the dependency that affects each."""
 
 from collections.abc import Mapping
 
@@ -21,7 +21,7 @@ from controlroom.shared.served import served
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 
 FAILING_SHARE = 0.01
-"""Calls that fail more often than this hurt the caller."""
+"""Error rate from which calls count as affecting the caller."""
 BROKEN_SHARE = 0.1
 HERE = "◆ starts here"
 
@@ -31,9 +31,10 @@ LONGEST_NAME = 24
 def fleet_lines(
     state: ScreenState, width: int, *, ailing_first: bool = False
 ) -> tuple[Line, list[Line]]:
-    """The head and one line a service, callers above the services that they alone call.
+    """Return the table header and one line per service, as a call tree.
 
-    Where not all of them have room, ``ailing_first`` brings to the top what is wrong.
+    A service with a single caller is listed below that caller. ``ailing_first`` moves unhealthy
+    services to the top, for when not all lines fit.
     """
     row = state.incident
     diagnosed = suspect_of(row) if row is not None and not row.closed_ms else ""
@@ -55,7 +56,7 @@ def fleet_lines(
 def _columns(
     state: ScreenState, rows: list[tuple[str, str]], causes: Mapping[str, str], width: int
 ) -> list[Column]:
-    """Names take what they need; the last column is there only when it has something to say."""
+    """Return the columns, with names as wide as needed and the cause column only if it has content."""
     names = [prefix + name for prefix, name in rows] + _outside_callers(state)
     columns = [
         Column("service", min(LONGEST_NAME, max(map(len, names), default=9)), 9),
@@ -83,11 +84,11 @@ def _has_percentiles(state: ScreenState) -> bool:
 def causes_of(
     services: Mapping[str, ServiceRow], links: Mapping[str, LinkRow], diagnosed: str = ""
 ) -> dict[str, str]:
-    """For each ailing service, who is furthest down the calls that hurt; itself where none does.
+    """Map each unhealthy service to the deepest failing dependency below it, or else to itself.
 
-    A call hurts when the one called ails too, or is well again and still failed of late. This is
-    where failures flow along the calls, as measured, and it ends at the service that is ``diagnosed``:
-    a database whose callers wait for a lock shows nothing itself.
+    A call is followed if the callee is unhealthy too, or has recovered but its calls failed
+    recently. The search follows measured failures and stops at the ``diagnosed`` service, because
+    the root cause may show no symptoms itself, such as a database whose callers wait for a lock.
     """
     ailing = [name for name, service in services.items() if _ails(service)]
     found = {name: _cause_below(name, services, links, diagnosed, {name}) for name in ailing}
@@ -128,9 +129,9 @@ def _outside_callers(state: ScreenState) -> list[str]:
 
 
 def _tree(state: ScreenState) -> list[tuple[str, str]]:
-    """Services in the order of calls, each with what draws its branch.
+    """Return the services in call order, each with the prefix that draws its tree branch.
 
-    A service that several call stands below the tree, once, on its own.
+    A service with several callers is listed once, on its own, below the tree.
     """
     callers: dict[str, list[str]] = {name: [] for name in state.services}
     for link in state.links.values():
@@ -155,7 +156,7 @@ def _tree(state: ScreenState) -> list[tuple[str, str]]:
     for root in roots:
         add(root, "", "")
     drawn = {name for _, name in rows}
-    rows += [("", name) for name in state.services if name not in drawn]  # Called in a circle.
+    rows += [("", name) for name in state.services if name not in drawn]  # Call cycles.
     return rows
 
 

@@ -1,4 +1,4 @@
-"""Several fleets as a list, the worst first, and the others in one line while one of them is open."""
+"""Text rendering of the fleet list, worst first, and of the one-line summary of other fleets."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -32,14 +32,14 @@ _ROLES = {
 }
 LONGEST_NAME = 28
 DAY_MS = 20 * 3_600_000
-"""Of what is older, the time of day alone would mislead."""
+"""Age from which a timestamp includes the date, because the time of day alone would mislead."""
 _KEYS = "escape: all fleets"
 
 
 def fleets_lines(
     rows: Sequence[FleetRow], width: int, now_ms: int, zone: tzinfo | None = None
 ) -> tuple[Line, list[Line]]:
-    """The head and one line a fleet."""
+    """Return the table header and one line per fleet."""
     longest = max((len(row.name) for row in rows), default=0)
     columns = fitting(
         (
@@ -87,7 +87,7 @@ def _moment(at_ms: int, now_ms: int, zone: tzinfo | None) -> str:
 
 
 def fleets_top(rows: Sequence[FleetRow], left_out: int, width: int) -> Line:
-    """How many fleets stand how."""
+    """Return the top line, with the number of fleets in each status."""
     left = [
         Span(f" {len(rows)} FLEET{'' if len(rows) == 1 else 'S'}", Role.ACCENT),
         *_counted(rows),
@@ -98,7 +98,7 @@ def fleets_top(rows: Sequence[FleetRow], left_out: int, width: int) -> Line:
 
 
 def elsewhere_line(name: str, others: Sequence[FleetRow], width: int) -> Line:
-    """Which fleet is open, how the ``others`` stand that are not calm, and the key that leads back."""
+    """Return a line with the open fleet's name, the problems of the ``others`` and the back key."""
     found = [row for row in others if row.standing < Standing.WARNED]
     told = [Span(f" {clean(name)}", Role.STRONG)]
     told += [Span("   elsewhere:"), *_counted(found)] if found else []
@@ -111,7 +111,7 @@ def elsewhere_line(name: str, others: Sequence[FleetRow], width: int) -> Line:
 
 
 def _counted(rows: Sequence[FleetRow]) -> list[Span]:
-    """``✖ 1 users suffer``, and so on for each way in which any of ``rows`` stand."""
+    """Return the symbol, count and label of each status that occurs in ``rows``."""
     spans = []
     for standing, count in sorted(Counter(row.standing for row in rows).items()):
         glyph, _, words = WORDS[standing].partition(" ")

@@ -1,4 +1,4 @@
-"""The top line, the banners and the plan: what is wrong, how bad, and what is asked of a person."""
+"""Text rendering of the top line, the banners and the plan panel of the incident screen."""
 
 from datetime import tzinfo
 
@@ -25,30 +25,33 @@ from engine.stream.state import Health, IncidentRow, ScreenState
 _ENDED = {"recovered", "subsided", "unfounded", "ended by people", "ended by itself or by people"}
 _ONLY_OBSERVED = "only observed"
 MOST_BANNERS = 6
-"""Lines above everything else."""
+"""Maximum number of banner lines at the top of the screen."""
 _WITH_PEOPLE = {"handed over", "taken over", _ONLY_OBSERVED}
 
 
 _TITLE = 11
-"""The rank of what is broken: all else goes first."""
+"""Rank of the incident title. It is the highest, so all other segments are dropped first."""
 MOST_BRIEF = 60
-"""Cells for which a title may drive out everything else."""
+"""Maximum width in cells that the title may claim at the expense of other segments."""
 
 
 class _Piece:
-    """A part of the top line; the one with the lowest rank goes first when room is short."""
+    """A segment of the top line. When space is short, the lowest rank is dropped first."""
 
     def __init__(self, rank: int, *spans: Span, right: bool = False) -> None:
         self.rank, self.spans, self.right = rank, spans, right
 
     def dimmed(self) -> "_Piece":
-        """The same words without their colours: they may no longer be true."""
+        """Return a greyed-out copy, for data that may be stale."""
         return _Piece(
             self.rank, *(Span(span.text, Role.DIM) for span in self.spans), right=self.right
         )
 
     def brief(self, spare: int = 0) -> "_Piece":
-        """A title without its end, which says why, but for ``spare`` cells; all else as it is."""
+        """Shorten a title to the part before its colon plus ``spare`` cells.
+
+        The part after the colon is the cause. Segments other than the title are returned unchanged.
+        """
         span, length = self.spans[0], length_of(self.spans)
         broken = length_of([Span(span.text.partition(": ")[0])])
         room = min(length, broken + 1, MOST_BRIEF) + spare
@@ -58,7 +61,7 @@ class _Piece:
 
 
 def top_line(store: Store, now_ns: int, width: int, zone: tzinfo | None = None) -> Line:
-    """What, how bad, since when, can the swarm be trusted, how old is this."""
+    """Return the top line: the incident, its impact and duration, swarm health and data age."""
     state = store.shown
     told = [*_what(state, zone), *_how_bad(state, zone), *_swarm(state)]
     if store.gaps:
@@ -165,7 +168,8 @@ def _age(store: Store, now_ns: int) -> Span:
     age = span_of_time(store.age_ns(now_ns) // 1_000_000)
     match store.status(now_ns):
         case LinkStatus.LIVE:
-            # One word for every age below the alarm: a number that flickers tells nothing.
+            # Show "live" for every age below the threshold, because a flickering number is just
+            # noise.
             return Span("● live", Role.OK)
         case LinkStatus.STALE:
             return Span(f"▲ {age} old", Role.WARN)
@@ -178,7 +182,7 @@ def _age(store: Store, now_ns: int) -> Span:
 
 
 def banner_lines(store: Store, now_ns: int, width: int, zone: tzinfo | None = None) -> list[Line]:
-    """What a person must know now, most urgent first."""
+    """Return the banners that need the user's attention, most urgent first."""
     state = store.shown
     said = [*_about_the_link(store, now_ns, zone), *_about_the_view(store)]
     if state.swarm is not None and state.swarm.frozen:
@@ -197,7 +201,10 @@ def banner_lines(store: Store, now_ns: int, width: int, zone: tzinfo | None = No
 
 
 def _question(store: Store, width: int) -> list[Line]:
-    """Whose telemetry that is, which one key answers; elsewhere the command that does."""
+    """Return the prompt that asks which service an unknown name in the telemetry belongs to.
+
+    The prompt lists the keys that answer it or, if this console cannot answer, the command to run.
+    """
     row = store.question
     if row is None:
         return []
@@ -231,7 +238,7 @@ def _about_the_view(store: Store) -> list[tuple[str, Role]]:
 
 
 def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> list[Line]:
-    """The live proposal: what, why, how far it reaches, who agrees, and until when."""
+    """Return the plan panel: the proposed action, its reason, blast radius, votes and expiry."""
     incident = state.incident
     if incident is None:
         return _at_rest(state, width)
@@ -242,7 +249,7 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
         waits = _waits(incident, width)
         status = Line("", (Span(said, Role.DIM),))
         return [*causes, *waits, *_runbook(incident, width), status, *_log(incident, width, zone)]
-    # Without an end there is no plan any more, only what is known of it.
+    # An expiry time of 0 means that the plan is gone and only its description is left.
     has_lapsed = not incident.certificate and 0 < incident.not_after_ms < state.at_ms
     asked = incident.needs_approval and not incident.closed_ms and not has_lapsed
     lines = _ask(incident, state.at_ms, width) if asked else []
@@ -268,7 +275,7 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
 
 
 def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[Line]:
-    """Draw the log line with its time, so that it is not taken for a current error, and its trace."""
+    """Render the log line and its stack trace, with a timestamp so that it is not taken as current."""
     if not incident.log_line:
         return []
     lines = _fact("log", f"{clock(incident.log_ms or 0, zone)} {clean(incident.log_line)}", width)
@@ -278,7 +285,7 @@ def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[Line]:
 
 
 def _waits(incident: IncidentRow, width: int) -> list[Line]:
-    """What keeps the swarm from going on, which no status tells."""
+    """Render the reason why the swarm is blocked, which the incident's status does not show."""
     return _fact("▲ waits", clean(incident.held or ""), width, Role.WARN)
 
 

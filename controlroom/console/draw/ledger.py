@@ -1,4 +1,4 @@
-"""The tail of the ledger: what was ordered, batch by batch."""
+"""The ledger panel: the most recent batches of operations."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -33,7 +33,10 @@ _IGNORED = " (ignored)"
 def ledger_lines(
     rows: tuple[LedgerRow, ...], width: int, zone: tzinfo | None = None
 ) -> tuple[Line, list[Line]]:
-    """The head and one line a batch, newest last; of those on end that bring nothing new, one for all."""
+    """Return the table header and one line per batch, newest last.
+
+    Consecutive batches with only routine operations are collapsed into one line.
+    """
     columns = fitting(_COLUMNS, width, least=24)
     lines = []
     for brings_news, found in groupby(rows, _brings_news):
@@ -61,13 +64,13 @@ def _line(
 
 
 def _brings_news(row: LedgerRow) -> bool:
-    """Whether anything in a batch counted, beside the probe's word of each second and that time has passed."""
+    """Check whether a batch has any operation other than probe results, time ticks or ignored ones."""
     tags = [ordered_in(it).tag for it in row.operations]
     return any(it not in _NO_NEWS and not it.endswith(_IGNORED) for it in tags)
 
 
 def _operations(operations: tuple[str, ...]) -> str:
-    """``assessed ×2 by detection-1, …``: equal operations of one batch are counted, not repeated."""
+    """Summarize a batch's operations by type, for example ``assessed ×2 by detection-1, …``."""
     authors: dict[str, list[str]] = {}
     for operation in operations:
         author, tag = ordered_in(operation)

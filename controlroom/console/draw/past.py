@@ -1,4 +1,4 @@
-"""Past incidents as a list, and where in one of them the viewer is."""
+"""Text rendering of the History mode: the list of past incidents and the playback bar."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
@@ -30,13 +30,13 @@ _COLUMNS = (
 )
 _WELL = frozenset({"recovered", "subsided", "ended by people", "ended by itself or by people"})
 _KEYS = ("[ ] moment   { } event   p plays   escape: the list", "[ ] { } move, p plays", "[ ] move")
-"""The longest that has room is shown."""
+"""Key hints, longest first. The longest one that fits is shown."""
 
 
 def past_lines(
     rows: Sequence[PastIncident], width: int, zone: tzinfo | None = None
 ) -> tuple[Line, list[Line]]:
-    """The head and one line an incident."""
+    """Return the table header and one line per incident."""
     columns = fitting(_COLUMNS, width, least=20)
     return head_line(columns, width), [
         table_line(row.key, _cells(row, zone), columns, width) for row in rows
@@ -58,7 +58,7 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, Span]:
 
 
 def now_span(store: Store) -> Span:
-    """What is wrong now, for whoever looks at the past; nothing where all of it is past."""
+    """Return the live incident status to show in the History mode. Empty during a replay."""
     if store.status(0) is LinkStatus.REPLAY:
         return Span("")
     incident = store.live.incident
@@ -68,7 +68,7 @@ def now_span(store: Store) -> Span:
 
 
 def list_top(found: int, of: int, said: str, store: Store, width: int) -> Line:
-    """How many incidents the list shows; ``said`` stands there while it is read."""
+    """Return the top line with the incident count, or with the progress message ``said`` if set."""
     count = f"{of} incident{'' if of == 1 else 's'}"
     count = count if found == of else f"{found} of {count}"
     left = (Span(" HISTORY  ", Role.ACCENT), Span(said or count))
@@ -80,7 +80,7 @@ def list_top(found: int, of: int, said: str, store: Store, width: int) -> Line:
 def scrub_lines(
     playback: Playback, store: Store, width: int, zone: tzinfo | None = None
 ) -> list[Line]:
-    """Where in the incident the viewer is, and which keys move him; a line more for what is wrong now."""
+    """Return the playback bar with its key hints, plus a line about the live incident, if any."""
     glyph = "▶" if playback.playing else "‖"
     at = clock(playback.shown.at_ms, zone)
     told = f" {glyph} PAST  {at}  {playback.place + 1}/{playback.last + 1}  "

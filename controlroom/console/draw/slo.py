@@ -1,4 +1,4 @@
-"""What the independent probe saw, second by second, on an honest time axis."""
+"""The SLO panel: a chart of the independent probe's results per second, on a fixed time axis."""
 
 from datetime import tzinfo
 
@@ -19,16 +19,16 @@ from engine.stream.state import ScreenState, SloRow
 
 _BLOCKS = " ▁▂▃▄▅▆▇█"
 _SCALE = 5
-"""Cells of the scale on the left."""
+"""Width in cells of the y-axis labels on the left."""
 _FACTS = 13
-"""Cells of the figures on the right."""
+"""Width in cells of the statistics on the right."""
 SECONDS = 120
-"""Seconds that the axis spans, however few of them are known."""
+"""Length of the time axis in seconds, regardless of how much data exists."""
 _MARKED = ("opened", "acted", "recovered")
 
 
 def slo_title(slo: SloRow | None, width: int) -> str:
-    """What one column of the chart stands for."""
+    """Return the chart's title, which includes the time covered by one column."""
     if slo is None:
         return "SLO: no probe"
     seconds = seconds_a_column(width)
@@ -39,9 +39,9 @@ def slo_title(slo: SloRow | None, width: int) -> str:
 def slo_lines(
     state: ScreenState, width: int, height: int, zone: tzinfo | None = None
 ) -> list[Line]:
-    """A chart of the share of failed requests, with figures beside it and a time axis below.
+    """Return a chart of the error rate, with statistics beside it and a time axis below.
 
-    Where no probe counts them: what the promise says.
+    If no SLO probe counts requests, return the status of the synthetic probe instead.
     """
     slo = state.slo
     if slo is None:
@@ -81,13 +81,16 @@ def _promise_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[
 
 
 def seconds_a_column(width: int) -> int:
-    """How many seconds one column must stand for."""
+    """Return the number of seconds that one column must cover for the chart to fit into ``width``."""
     room = max(1, width - _SCALE - _FACTS - 2)
     return -(-SECONDS // room)
 
 
 def worst_by_column(history: tuple[int, ...], seconds: int) -> list[int]:
-    """Failed per mille in the worst second of each column, oldest first; the newest is whole."""
+    """Return the failures per thousand requests in each column's worst second, oldest first.
+
+    Columns are aligned so that the newest one is complete.
+    """
     newest_first = history[::-1]
     return [
         1000 - min(newest_first[start : start + seconds])
@@ -98,7 +101,7 @@ def worst_by_column(history: tuple[int, ...], seconds: int) -> list[int]:
 def _block(failed: int, level: int, levels: int) -> str:
     eighths = round(failed * levels * 8 / 1000)
     if failed > 0:
-        eighths = max(1, eighths)  # One failure in a thousand is seen, too.
+        eighths = max(1, eighths)  # Keep even one failure in a thousand visible.
     return _BLOCKS[max(0, min(8, eighths - 8 * level))]
 
 
@@ -113,7 +116,10 @@ def _facts(slo: SloRow) -> list[Span]:
 
 
 def _marks(state: ScreenState, columns: int, known: int, seconds: int) -> list[Span]:
-    """What happened when, in the glyphs of the timeline, over a base line as far as is known."""
+    """Return the chart's base line, with the timeline's symbols at the times of key events.
+
+    The line is drawn only under the columns that have data.
+    """
     row = [Span(" ")] * (columns - known) + [Span("─", Role.DIM)] * known
     for entry in state.timeline:
         place = columns - 1 - (state.at_ms - entry.at_ms) // 1000 // seconds

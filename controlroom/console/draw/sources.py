@@ -1,4 +1,4 @@
-"""What the engine hears of a fleet, source by source and service by service: as text."""
+"""Text report of the telemetry that the engine receives, by source and by service."""
 
 from datetime import tzinfo
 
@@ -11,7 +11,7 @@ NOTHING = "this fleet is the demonstration's: its agents look at everything them
 
 
 def sources_text(state: ScreenState, zone: tzinfo | None) -> str:
-    """When each source last spoke, how much, and what was left out; then what tells of each service."""
+    """Return each source's last activity and accepted and dropped counts, then each service's sources."""
     if not state.sources:
         return NOTHING
     sources = [_source(row, zone) for row in state.sources.values()]

@@ -1,4 +1,4 @@
-"""Lines of text with roles in place of colours, and tables that drop columns to fit."""
+"""Styled text lines with semantic roles instead of colours, and tables that drop columns to fit."""
 
 import textwrap
 from collections.abc import Iterable, Sequence
@@ -12,7 +12,7 @@ from engine.stream.state import Health
 
 
 class Role(StrEnum):
-    """What a piece of text is; the theme says which colour that has."""
+    """The semantic role of a piece of text. The theme maps each role to a colour."""
 
     PLAIN = "plain"
     DIM = "dim"
@@ -25,21 +25,21 @@ class Role(StrEnum):
 
 
 class Span(NamedTuple):
-    """A piece of text in one role."""
+    """A piece of text with a single role."""
 
     text: str
     role: Role = Role.PLAIN
 
 
 class Line(NamedTuple):
-    """One line; lines with the same key belong to the same thing and are chosen together."""
+    """One line of styled text. Lines with the same key form one item and are selected together."""
 
     key: str
     spans: tuple[Span, ...]
 
     @property
     def text(self) -> str:
-        """Without the roles."""
+        """The line's text without styling."""
         return "".join(span.text for span in self.spans)
 
 
@@ -53,21 +53,21 @@ ROLES = {
 
 
 ENGINE = "engine"
-"""What the engine's own machine is called."""
+"""Display name of the node on which the engine runs."""
 
 
 def health_span(health: Health) -> Span:
-    """A health as glyph, word and colour."""
+    """Render a health status as a coloured symbol and word."""
     return Span(f"{GLYPHS[health]} {health.value}", ROLES[health])
 
 
 def clean(text: str) -> str:
-    """``text`` without anything that a terminal could take for an order."""
+    """Replace unprintable characters in ``text``, so that it cannot inject terminal escape codes."""
     return "".join(letter if letter.isprintable() else "·" for letter in text)
 
 
 def fitted(text: str, width: int, *, right: bool = False) -> str:
-    """``text`` in exactly ``width`` cells; cut text ends in an ellipsis."""
+    """Pad or truncate ``text`` to exactly ``width`` cells. Truncated text ends in an ellipsis."""
     if width <= 0:
         return ""
     length = cell_len(text)
@@ -78,13 +78,16 @@ def fitted(text: str, width: int, *, right: bool = False) -> str:
 
 
 def wrapped(text: str, width: int) -> list[str]:
-    """``text`` in lines of at most ``width`` cells; at least one line."""
+    """Wrap ``text`` to lines of at most ``width`` cells. Returns at least one line."""
     lines = textwrap.wrap(text, max(8, width), break_on_hyphens=False) or [""]
     return [fitted(line, width).rstrip() if cell_len(line) > width else line for line in lines]
 
 
 def within(text: str, width: int, most: int) -> list[str]:
-    """``text`` in ``most`` lines at the most; where it is longer its middle goes, as reasons stand at the end."""
+    """Wrap ``text`` to at most ``most`` lines.
+
+    Text that is too long is cut in the middle, because the reason is usually at the end.
+    """
     lines, room = wrapped(text, width), width * most
     while len(lines) > most and room > width // 2:
         room -= max(1, width // 8)
@@ -95,7 +98,7 @@ def within(text: str, width: int, most: int) -> list[str]:
 
 
 def length_of(spans: Iterable[Span]) -> int:
-    """Cells that ``spans`` take."""
+    """Return the total width of ``spans`` in terminal cells."""
     return sum(cell_len(span.text) for span in spans)
 
 
@@ -104,19 +107,19 @@ class Column(NamedTuple):
 
     title: str
     width: int
-    """In cells; 0 takes what the others leave."""
+    """Width in cells. A column of width 0 takes the remaining space."""
     rank: int
-    """Dropped in rising order when the line is too narrow; 9 stays."""
+    """Priority. The lowest rank is dropped first if the table is too wide; 9 is never dropped."""
     right: bool = False
 
 
 def fitting(columns: Sequence[Column], width: int, least: int = 10) -> list[Column]:
-    """The columns that fit: the least important are dropped first, whole.
+    """Return the columns that fit into ``width``, dropping the least important ones first.
 
     Args:
-        columns: in order.
-        width: cells of a line.
-        least: cells that a column of width 0 needs.
+        columns: The columns in display order.
+        width: Line width in cells.
+        least: Minimum width in cells of a flexible column (one with width 0).
     """
     kept = list(columns)
     while len(kept) > 1:
@@ -129,13 +132,13 @@ def fitting(columns: Sequence[Column], width: int, least: int = 10) -> list[Colu
 
 
 def head_line(columns: Sequence[Column], width: int) -> Line:
-    """The titles of ``columns``."""
+    """Return the header line with the titles of ``columns``."""
     cells = {column.title: Span(column.title, Role.HEAD) for column in columns}
     return table_line("", cells, columns, width)
 
 
 def table_line(key: str, cells: dict[str, Span], columns: Sequence[Column], width: int) -> Line:
-    """One row: ``cells`` by column title, laid out in ``columns``."""
+    """Lay out one table row. ``cells`` maps column titles to their content."""
     fixed = sum(column.width for column in columns) + len(columns) - 1
     spans: list[Span] = []
     for place, column in enumerate(columns):
@@ -147,12 +150,12 @@ def table_line(key: str, cells: dict[str, Span], columns: Sequence[Column], widt
 
 
 def clock(at_ms: int, zone: tzinfo | None = None) -> str:
-    """Time of day, local unless ``zone`` says otherwise."""
+    """Format a timestamp as ``HH:MM:SS`` in ``zone``, or in local time by default."""
     return datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(zone).strftime("%H:%M:%S")
 
 
 def span_of_time(ms: int) -> str:
-    """``41 s``, ``2:05 min`` or ``1:02 h``: short enough for a top line."""
+    """Format a duration compactly for the top line: ``41 s``, ``2:05 min`` or ``1:02 h``."""
     seconds = max(0, ms) // 1000
     if seconds < 100:
         return f"{seconds} s"
@@ -162,7 +165,7 @@ def span_of_time(ms: int) -> str:
 
 
 def percent(share: float) -> str:
-    """``62 %``, with a digit more where it matters: ``0.4 %``, ``99.6 %``."""
+    """Format a fraction as ``62 %``, with one decimal near the limits: ``0.4 %``, ``99.6 %``."""
     value = 100 * share
     if value in (0.0, 100.0) or 1 <= value < 99:
         return f"{value:.0f} %"
@@ -170,5 +173,5 @@ def percent(share: float) -> str:
 
 
 def milliseconds(value: float) -> str:
-    """``4 ms``, ``1.9 s``."""
+    """Format a time in milliseconds as ``4 ms`` or ``1.9 s``."""
     return f"{value:.0f} ms" if value < 1000 else f"{value / 1000:.1f} s"

@@ -1,4 +1,4 @@
-"""The incident's story in order, each entry with its evidence."""
+"""The timeline panel: the incident's events in order, each with its evidence."""
 
 from datetime import tzinfo
 from functools import lru_cache
@@ -8,7 +8,7 @@ from controlroom.shared.meaning import verdict_of
 from engine.stream.state import TimelineEntry
 
 WIDE = 74
-"""From this width on, kind and author have columns of their own."""
+"""Minimum width at which the event kind and the author get their own columns."""
 
 _MARKS = {
     "opened": ("✖", Role.BROKEN),
@@ -47,7 +47,7 @@ _VERDICTS = {
 
 
 def mark_of(entry: TimelineEntry) -> tuple[str, Role]:
-    """The glyph and the colour of an entry; its word is its kind."""
+    """Return the symbol and the colour role of a timeline entry."""
     if entry.kind == "assessed":
         return _VERDICTS.get(verdict_of(entry), ("·", Role.DIM))
     return _MARKS.get(entry.kind, ("·", Role.DIM))
@@ -56,7 +56,7 @@ def mark_of(entry: TimelineEntry) -> tuple[str, Role]:
 def timeline_lines(
     entries: tuple[TimelineEntry, ...], width: int, zone: tzinfo | None = None
 ) -> list[Line]:
-    """All entries, wrapped; the lines of one entry share its key."""
+    """Render all entries as wrapped lines. The lines of one entry share its key."""
     lines: list[Line] = []
     if not entries:
         return [Line("", (Span("no incident to tell of", Role.DIM),))]
@@ -66,12 +66,12 @@ def timeline_lines(
 
 
 def key_of(entry: TimelineEntry) -> str:
-    """What names an entry for as long as it is shown, however far the list moves on."""
+    """Return a key that identifies an entry and does not change when the list scrolls."""
     return f"{entry.sequence_number}.{entry.kind}.{entry.who}.{entry.text}"
 
 
 def whole_text(entry: TimelineEntry, zone: tzinfo | None = None) -> str:
-    """An entry in one line, for copying and for the detail view."""
+    """Return an entry's full text on one line, for the clipboard and the detail view."""
     said = f"{clock(entry.at_ms, zone)} #{entry.sequence_number} {entry.kind} by {entry.who}"
     return clean(f"{said}: {entry.text}")
 

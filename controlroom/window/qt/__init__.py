@@ -1,1 +1,1 @@
-"""The window itself: Qt widgets over the scene. Thin: what they say and where things are is decided beside."""
+"""The window's Qt widgets: a thin display layer. Content and geometry are computed outside it."""

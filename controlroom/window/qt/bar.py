@@ -1,4 +1,4 @@
-"""The transport bar: what is shown when, with what happened marked on it."""
+"""The transport bar: playback position and controls, with the timeline's events marked on it."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
@@ -27,7 +27,7 @@ from engine.stream.state import ScreenState
 HEIGHT = 46
 _LEFT, _RIGHT = 150, 196
 LIVE_SPAN_S = 180.0
-"""A live bar shows the last three minutes while it follows."""
+"""Time span that the bar shows while following a live engine: the last three minutes."""
 _LOOKS: dict[str, tuple[Colour, str]] = {
     "opened": (BAD, "▲"),
     "open": (BAD, "▲"),
@@ -47,14 +47,14 @@ _TOLD = frozenset(_LOOKS)
 
 
 def _look_of(mark: Mark) -> tuple[Colour, str]:
-    """How a mark looks; an action that was not carried out does not look like one that was."""
+    """Return a mark's colour and symbol. Failed and unconfirmed actions have their own style."""
     if mark.entry.outcome in (NOT_DONE, UNKNOWN):
         return (BAD, "✖") if mark.entry.outcome == NOT_DONE else (WARN, "■")
     return _LOOKS[mark.entry.kind]
 
 
 class Passage(NamedTuple):
-    """What the bar shows."""
+    """The data that the transport bar displays."""
 
     shown: Shown
     first_s: float
@@ -65,7 +65,7 @@ class Passage(NamedTuple):
 
 
 class TransportBar(QWidget):
-    """Shows the passage and lets it be scrubbed."""
+    """Widget that shows the playback position and lets the user scrub through the timeline."""
 
     scrubbed = Signal(float)
     toggled = Signal()
@@ -77,13 +77,13 @@ class TransportBar(QWidget):
         self.setAccessibleName("transport")
         self._painted = QPixmap()
         self.painted = 0
-        """How often it was painted anew."""
+        """Number of repaints so far."""
         self._zone = zone
         self._passage: Passage | None = None
         self._said: tuple[object, ...] = ()
 
     def show_passage(self, passage: Passage) -> None:
-        """Show ``passage``; repaints when a pixel of it has changed."""
+        """Display ``passage``. Repaints only if something visible has changed."""
         self._passage = passage
         said = (
             passage.shown.mode,
@@ -103,7 +103,7 @@ class TransportBar(QWidget):
     # --- geometry -----------------------------------------------------------------------------------
 
     def _span(self) -> tuple[float, float]:
-        """The seconds at the ends of the track."""
+        """Return the timeline times at the left and right ends of the track."""
         passage = self._passage
         if passage is None:
             return 0.0, 1.0
@@ -127,13 +127,13 @@ class TransportBar(QWidget):
         return first_s + (last_s - first_s) * min(1.0, max(0.0, (x - left) / (right - left)))
 
     def x_of(self, t_s: float) -> int:
-        """The pixel at which ``t_s`` stands."""
+        """Return the x coordinate in pixels of the timeline time ``t_s``."""
         return round(self._x_of(t_s))
 
     # --- painting -----------------------------------------------------------------------------------
 
     def paintEvent(self, _event: QPaintEvent) -> None:
-        """Word, track, marks, clock."""
+        """Paint the playback mode, the track, the event marks and the clock."""
         passage = self._passage
         painter = QPainter(self)
         painter.drawPixmap(0, 0, self._ground())
@@ -152,7 +152,7 @@ class TransportBar(QWidget):
         painter.end()
 
     def _ground(self) -> QPixmap:
-        """The bar's ground, painted once a size: smooth corners that wide cost 2 ms."""
+        """Return the bar's background, cached per size because antialiasing it takes 2 ms."""
         ratio = self.devicePixelRatioF()
         wanted = QSize(round(self.width() * ratio), round(HEIGHT * ratio))
         if self._painted.size() != wanted:
@@ -195,7 +195,7 @@ class TransportBar(QWidget):
 
     @staticmethod
     def _paint_mark(painter: QPainter, look: tuple[Colour, str], x: float, y: float) -> None:
-        """A shape of its own for each kind: the colour only helps."""
+        """Paint an event mark. Kinds differ in shape, so that colour is not the only cue."""
         colour, glyph = look
         painter.setPen(Qt.PenStyle.NoPen)
         painter.setBrush(qcolor(colour))
@@ -237,23 +237,23 @@ class TransportBar(QWidget):
         painter.drawText(QPointF(x, (HEIGHT + measure.ascent() - measure.descent()) / 2), words)
 
     def _clock(self) -> str:
-        """What the clock on the wall showed then."""
+        """Return the wall-clock time of the displayed state."""
         passage = self._passage
         if passage is None or not passage.state.at_ms:
             return "--:--:--"
         at = datetime.fromtimestamp(passage.state.at_ms / 1000, UTC).astimezone(self._zone)
         return at.strftime("%H:%M:%S")
 
-    # --- the pointer --------------------------------------------------------------------------------
+    # --- mouse input ------------------------------------------------------------------------------
 
     def mousePressEvent(self, event: QMouseEvent) -> None:
-        """Scrub, or pause and go on at the word."""
+        """Seek to the clicked position, or toggle pause if the mode label was clicked."""
         if event.position().x() < _LEFT - 8:
             self.toggled.emit()
         else:
             self.scrubbed.emit(self._t_of(event.position().x()))
 
     def mouseMoveEvent(self, event: QMouseEvent) -> None:
-        """Scrub on."""
+        """Scrub while the user drags along the track."""
         if event.buttons() and event.position().x() >= _LEFT - 8:
             self.scrubbed.emit(self._t_of(event.position().x()))

@@ -1,4 +1,4 @@
-"""What the scene is drawn on: the window itself by a graphics card, or a picture by the processor."""
+"""Widgets that display the scene: rendered directly by the GPU, or off screen by the CPU."""
 
 from math import sqrt
 from typing import Any, Protocol
@@ -22,21 +22,21 @@ class Canvas(Protocol):
     renderer: vtkRenderer
     stage: Stage
     shown: Any
-    """Qt's signal that a frame is on screen."""
+    """Qt signal that is emitted when a frame is on screen."""
 
     def show_frame(self, eye: Eye) -> None:
-        """Show what the buffers hold, as ``eye`` sees it."""
+        """Render the scene buffers from the camera ``eye``."""
         ...
 
     def give_back(self) -> None:
-        """Let go of everything that was drawn with."""
+        """Release all rendering resources."""
         ...
 
 
 class CardCanvas(QtInteractor):
-    """A graphics card draws into the window.
+    """Canvas on which the GPU renders directly into the window.
 
-    ``update()`` and never ``render()``: that one would draw twice a frame.
+    Always call ``update()``, because ``render()`` would draw each frame twice.
     """
 
     def __init__(self, parent: QWidget, buffers: Buffers, drawing: Drawing) -> None:
@@ -46,25 +46,25 @@ class CardCanvas(QtInteractor):
         self._over = False
 
     def show_frame(self, eye: Eye) -> None:
-        """Show what the buffers hold, as ``eye`` sees it."""
+        """Render the scene buffers from the camera ``eye``."""
         point_camera(self.renderer, eye)
         self.stage.refresh()
         self.update()
 
     def paintGL(self) -> None:
-        """Draw, unless the window is being taken down."""
+        """Draw the scene, unless the window is closing."""
         if not self._over:
             super().paintGL()  # type: ignore[no-untyped-call]
 
     def give_back(self) -> None:
-        """Let go of everything that was drawn with."""
+        """Release all rendering resources."""
         self._over = True
         self.stage.close()
         self.close()
 
 
 class PaintedCanvas(QWidget):
-    """The processor draws a picture, and it is painted like any other widget."""
+    """Canvas on which the CPU renders to an image, which Qt paints like any other widget."""
 
     shown = Signal()
 
@@ -79,23 +79,23 @@ class PaintedCanvas(QWidget):
 
     @property
     def picture(self) -> QImage:
-        """What was drawn last."""
+        """The most recently rendered image."""
         return self._image
 
     def show_frame(self, eye: Eye) -> None:
-        """Show what the buffers hold, as ``eye`` sees it."""
+        """Render the scene buffers from the camera ``eye``."""
         size = drawn_size(self.size() * self.devicePixelRatioF(), self._most_pixels)
         self._studio.resize(size.width(), size.height())
         pixels = self._studio.pixels(eye)
         height, width, depth = pixels.shape
         drawn = QImage(pixels.data, width, height, depth * width, QImage.Format.Format_RGBX8888)
-        # OpenGL's rows begin at the bottom; and what is of the screen's own format is painted faster.
+        # OpenGL stores rows bottom first. An image in the screen's native format is painted faster.
         self._image = drawn.flipped().convertToFormat(QImage.Format.Format_RGB32)
         self._fresh = True
         self.update()
 
     def paintEvent(self, _event: QPaintEvent) -> None:
-        """Put the picture on the screen, or those parts of it that something has lain over."""
+        """Paint the rendered image, or the parts of it that were covered."""
         painter = QPainter(self)
         painter.setRenderHint(
             QPainter.RenderHint.SmoothPixmapTransform, self._image.width() < self.width()
@@ -107,12 +107,12 @@ class PaintedCanvas(QWidget):
             self.shown.emit()
 
     def give_back(self) -> None:
-        """Let go of everything that was drawn with."""
+        """Release all rendering resources."""
         self._studio.close()
 
 
 def drawn_size(wanted: QSize, most_pixels: int) -> QSize:
-    """The size of a picture in the shape of ``wanted``, of at most ``most_pixels`` (0: any) pixels."""
+    """Scale ``wanted`` down to at most ``most_pixels`` (0 for no limit), keeping its aspect ratio."""
     pixels = max(1, wanted.width() * wanted.height())
     share = min(1.0, sqrt(most_pixels / pixels)) if most_pixels else 1.0
     return QSize(max(1, int(share * wanted.width())), max(1, int(share * wanted.height())))

@@ -1,4 +1,4 @@
-"""From a key or a button to a signed command: ask once, hold what was shown, sign, send, tell."""
+"""Operator commands in the window: confirm, sign, send and display the engine's reply."""
 
 from collections.abc import Callable
 
@@ -16,14 +16,14 @@ from engine.vocabulary import MAX_TEXT, IncidentKey
 
 REPLAYED = "this is a replay: nothing can be ordered"
 Say = Callable[[str, bool], None]
-"""Tells the viewer a line, and whether it is good news."""
+"""Callback that shows a message to the user. The flag is True for success and False for an error."""
 
 
 class Commanding(QObject):
-    """The window's hand: everything that leaves it towards the engine."""
+    """Sender of all commands from the window to the engine."""
 
     opened = Signal(Box)
-    """A box lies over the window and takes its keys."""
+    """Emitted when a dialog opens and takes the keyboard focus."""
 
     def __init__(
         self,
@@ -33,18 +33,18 @@ class Commanding(QObject):
         send: Callable[[Command], None],
         say: Say,
     ) -> None:
-        """Ask over ``ground``, order through ``send``."""
+        """Create the sender. Dialogs open over the widget ``ground``, and ``send`` delivers commands."""
         super().__init__(ground)
         self._ground = ground
         self._session = session
         self._hand = hand
         self._send = send
         self.say = say
-        """Tells the viewer a line."""
+        """Callback that shows a message to the user."""
         self.question: Question | None = None
 
     def give(self, action: str) -> None:
-        """Do what an order's button or key asks for."""
+        """Run the command that belongs to a button or key, asking for confirmation where needed."""
         if not self.may_order():
             return
         live = self._session.store.live
@@ -76,24 +76,27 @@ class Commanding(QObject):
                 self.say(f"{action}: there is nothing to order that about now", False)
 
     def may_order(self) -> bool:
-        """Whether there is an engine to order from; says so where there is none."""
+        """Check whether commands can be sent. During a replay, also show an error message."""
         if not self._session.live:
             self.say(REPLAYED, False)
         return self._session.live
 
     def check(self) -> None:
-        """Look whether an open question still makes sense."""
+        """Mark the open confirmation dialog as void if it no longer applies to the live state."""
         if self.question is not None:
             self.question.check(self._session.store.live)
 
     def tell(self, reply: Reply) -> None:
-        """Say what the engine answered."""
+        """Show the engine's reply to the user."""
         self.say(*self._hand.told(reply))
 
-    # --- asking -------------------------------------------------------------------------------------
+    # --- confirmation dialogs ---------------------------------------------------------------------
 
     def _about_plan(self, title: str, what: str, order: PlanOrder) -> None:
-        """Ask about exactly what is shown; what has moved on meanwhile makes the question void."""
+        """Ask for confirmation of a command on the displayed plan, then send the command.
+
+        The dialog is invalidated if the incident or the plan changes in the meantime.
+        """
         store = self._session.store
         row = self._session.shown.incident
         if row is None:
@@ -130,14 +133,15 @@ class Commanding(QObject):
         self.ask(question, what, lambda by, now: by.thaw(now) if frozen else by.freeze(now))
 
     def ask(self, question: Question, what: str, order: PlainOrder) -> None:
-        """Open ``question``; a yes lets ``order`` leave, unless the question is void by then."""
+        """Open the dialog ``question``, and send ``order`` if the user confirms and it is still valid."""
         self.question = question
 
         def answered(yes: bool) -> None:
             self.question = None
             if not yes:
                 return
-            # Once more: between the last look and the key a state may have come.
+            # Check again, because a new state may have arrived between the last check and the key
+            # press.
             reason = question.void_reason
             if reason:
                 self.say(f"{what} not sent: {reason}", False)
@@ -148,7 +152,7 @@ class Commanding(QObject):
         self.open(question)
 
     def open(self, box: Box) -> None:
-        """Lay ``box`` over the window, with the keys."""
+        """Show the dialog ``box`` over the window and give it the keyboard focus."""
         self.opened.emit(box)
         box.open()
 
@@ -161,7 +165,7 @@ class Commanding(QObject):
         self.open(line)
 
     def leave(self, what: str, order: PlainOrder) -> None:
-        """Sign ``order``, which ``what`` names in words, and let it leave."""
+        """Sign and send the command ``order``. ``what`` describes it in messages."""
         try:
             command = self._hand.sign(what, order, self._session.store.epoch)
         except (NotFound, ValueError) as error:

@@ -1,4 +1,4 @@
-"""The deploy drawer: environments, what is known of the chosen one, and what may be ordered of it."""
+"""The deploy drawer: the environments, the selected one's details and the deployment buttons."""
 
 from PySide6.QtCore import Qt, Signal
 from PySide6.QtWidgets import QFrame, QLabel, QPushButton, QScrollArea, QVBoxLayout, QWidget
@@ -27,17 +27,17 @@ _MOST_ENVIRONMENTS = 8
 
 
 class DeployDrawer(QFrame):
-    """At the right edge, in the drawer's place."""
+    """Side panel for deployments, shown at the right edge instead of the details drawer."""
 
     ordered = Signal(str, str)
-    """Environment and verb."""
+    """Emitted with the environment and the verb when a command button is clicked."""
 
     def __init__(self, parent: QWidget, *, replayed: bool) -> None:
         super().__init__(parent)
         self.setObjectName("drawer")
         self.setFixedWidth(WIDE)
         self.chosen = LOCAL
-        """The environment that orders are about."""
+        """The selected environment, to which commands apply."""
         self._replayed = replayed
         self._rows = QVBoxLayout(self)
         self._rows.setContentsMargins(INSET, INSET, INSET, INSET)
@@ -70,19 +70,19 @@ class DeployDrawer(QFrame):
         self._said: tuple[object, ...] = ()
 
     def button(self, verb: DeployVerb) -> QPushButton:
-        """The button of one order."""
+        """Return the button of the command ``verb``."""
         return self._verbs[verb]
 
     def environment(self, name: str) -> QPushButton:
-        """The button of one environment.
+        """Return the button of the environment ``name``.
 
         Raises:
-            ValueError: it is not among those that are shown.
+            ValueError: The environment is not displayed.
         """
         return self._environments[self._names.index(name)]
 
     def show_state(self, state: ScreenState) -> None:
-        """Say how the environments stand; the same as before costs nothing."""
+        """Display the status of the environments. Returns early if nothing has changed."""
         said = (state.deploys, self.chosen)
         if said == self._said:
             return

@@ -1,4 +1,4 @@
-"""A deployment from the window: asked about as in the console, then the signed order."""
+"""Deployment commands in the window, with the same confirmations as in the console."""
 
 from PySide6.QtWidgets import QWidget
 
@@ -22,7 +22,7 @@ LONGEST_NAME = 32
 
 
 class Deploying:
-    """Asks over ``ground`` and orders through ``hand``."""
+    """Shows deployment confirmations over the widget ``ground`` and sends commands through ``hand``."""
 
     def __init__(self, hand: Commanding, ground: QWidget, store: Store) -> None:
         self._hand = hand
@@ -30,7 +30,7 @@ class Deploying:
         self._store = store
 
     def order(self, environment: str, wanted: DeployVerb) -> None:
-        """Order something of an environment; whatever can hurt is asked about first."""
+        """Send a deployment command for an environment. Risky commands need a confirmation first."""
         if not self._hand.may_order():
             return
         row = row_of(self._store.live, environment)

@@ -1,4 +1,4 @@
-"""The drawer: what is known about the chosen thing, and what an operator may order now."""
+"""The details drawer: information about the selected object, and the operator's command buttons."""
 
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -18,7 +18,7 @@ INSET = 12
 
 
 class Order(NamedTuple):
-    """A button of the drawer."""
+    """The action, label and enabled state of one of the drawer's buttons."""
 
     action: str
     words: str
@@ -26,7 +26,7 @@ class Order(NamedTuple):
 
 
 def orders_of(live: ScreenState, keys: dict[str, str], *, replayed: bool) -> list[Order]:
-    """The orders, in a fixed order, with which of them may be given now."""
+    """Return all command buttons in a fixed order, each enabled if its command is available now."""
     frozen = orders.is_frozen(live)
     found = (
         ("approve", "Approve the plan", orders.can_answer(live)),
@@ -46,7 +46,7 @@ def orders_of(live: ScreenState, keys: dict[str, str], *, replayed: bool) -> lis
 
 
 class Drawer(QFrame):
-    """At the right edge, over the scene."""
+    """Side panel at the right edge of the scene, with details and command buttons."""
 
     ordered = Signal(str)
 
@@ -86,21 +86,21 @@ class Drawer(QFrame):
 
     @property
     def card(self) -> Card | None:
-        """What it says about the chosen thing."""
+        """The displayed details of the selected object."""
         return self._card.card
 
     def button(self, action: str) -> QPushButton:
-        """The button of one order."""
+        """Return the button of the command ``action``."""
         return self._buttons[action]
 
     def inspect(self, card: Card | None) -> None:
-        """Say what is known about the chosen thing."""
+        """Display the details of the selected object, or a hint if ``card`` is None."""
         self._card.show_card(card)
         self._card.setVisible(card is not None)
         self._hint.setVisible(card is None)
 
     def allow(self, live: ScreenState) -> None:
-        """Enable what may be ordered now."""
+        """Enable the buttons of the commands that are available now."""
         wanted: Sequence[Order] = orders_of(live, self._keys, replayed=self._replayed)
         if wanted == self._shown:
             return

@@ -1,4 +1,4 @@
-"""The stream in a thread of its own: the GUI takes what came, at its own pace."""
+"""The engine connection in a background thread, with queues that the GUI drains at its own pace."""
 
 import asyncio
 import contextlib
@@ -19,18 +19,18 @@ from engine.stream.runs import Place
 from engine.stream.wire import Command, Lane, Reply
 
 NEWEST = 3
-"""Snapshots that wait for the next frame: whoever is late wants the newest ones."""
+"""Maximum number of snapshots queued for the next frame. Only the newest are kept."""
 MAX_HAPPENED = 512
-"""Batches of trace events that wait; what is dropped is counted."""
+"""Maximum number of queued batches of trace events. Dropped batches are counted."""
 WISH = Wish(hz=20, lanes=(Lane.TRACE,))
 STOP_WITHIN_S = 3.0
 
 
 class Feed:
-    """Runs a link in a daemon thread and holds what it tells until ``take``."""
+    """Runs an engine connection in a daemon thread and queues its events until ``take`` is called."""
 
     def __init__(self, place: Place | Afar) -> None:
-        """Nothing runs before ``start``."""
+        """Prepare the feed, which ``start`` starts."""
         self._place = place
         self._snapshots: deque[Received] = deque(maxlen=NEWEST)
         self._others: deque[LinkEvent] = deque(maxlen=MAX_HAPPENED)
@@ -39,23 +39,23 @@ class Feed:
         self._ready = threading.Event()
         self._thread: threading.Thread | None = None
         self.dropped = 0
-        """Batches of messages that this window was too slow for."""
+        """Number of message batches dropped because the window was too slow."""
         self.failure = ""
-        """Why the thread ended by itself; empty while it has not."""
+        """The error that ended the thread, or an empty string if there was none."""
 
     @property
     def running(self) -> bool:
-        """Whether the thread lives."""
+        """Whether the thread is alive."""
         return self._thread is not None and self._thread.is_alive()
 
     def start(self) -> None:
-        """Begin to follow."""
+        """Start the thread and connect to the engine."""
         self._thread = threading.Thread(target=self._run, name="window feed", daemon=True)
         self._thread.start()
         self._ready.wait(STOP_WITHIN_S)
 
     def stop(self) -> None:
-        """End the thread; returns when it has ended."""
+        """Stop the thread and wait for it to exit."""
         if self._thread is None:
             return
         loop, work = self._loop, self._work
@@ -65,25 +65,25 @@ class Feed:
         self._thread = None
 
     def take(self) -> tuple[list[Received], list[LinkEvent]]:
-        """The newest states, and everything else in order, since the last time."""
+        """Return and clear the queued states and the other queued events, each in order of arrival."""
         states = [self._snapshots.popleft() for _ in range(len(self._snapshots))]
         others = [self._others.popleft() for _ in range(len(self._others))]
         return states, others
 
     def send(self, command: Command) -> None:
-        """Let a command leave; ``take`` gives the engine's answer, or why it did not leave."""
+        """Send a command asynchronously. The engine's reply or the send error arrives via ``take``."""
         loop = self._loop
         if loop is None or loop.is_closed():
             self._others.append(Answered(Reply(command.id, accepted=False, reason=_DOWN)))
             return
         asyncio.run_coroutine_threadsafe(self._send(command), loop)
 
-    # --- in the thread ------------------------------------------------------------------------------
+    # --- background thread ------------------------------------------------------------------------
 
     def _run(self) -> None:
         try:
             asyncio.run(self._follow())
-        except Exception as error:  # a bug of ours must be seen, not end a thread in silence
+        except Exception as error:  # Report a bug instead of letting the thread die silently.
             self.failure = f"{type(error).__name__}: {error}"
             self._ready.set()
 

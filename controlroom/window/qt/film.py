@@ -1,7 +1,7 @@
-"""``main.py window --record FILE --replay LEDGER``: a recording as a film, frame by frame.
+"""``main.py window --record FILE --replay LEDGER``: render a recording to a video file.
 
-Nothing is timed: each frame is drawn for its own moment, however long that takes, so a slow machine
-makes the same film as a quick one.
+Each frame is rendered for a fixed timestamp, however long that takes, so slow and fast machines
+produce the same video.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,16 +18,16 @@ from engine.stream.recording import Recording
 RATE = 30
 WIDTH, HEIGHT = 1280, 720
 LONGEST_S = 30 * 60.0
-"""A film ends after half an hour, however long the recording is."""
+"""Maximum length of a video (30 minutes), regardless of the recording's length."""
 HOLD_S = 1.5
-"""The last picture stays for so long."""
+"""How long the last frame is held at the end of the video."""
 SUFFIXES = (".mp4", ".mkv", ".webm")
 
 Progress = Callable[[str], None]
 
 
 class Film(msgspec.Struct, frozen=True):
-    """What film is made."""
+    """The output path and the settings of a video."""
 
     path: Path
     presenting: bool = False
@@ -38,14 +38,14 @@ class Film(msgspec.Struct, frozen=True):
 
 
 class CannotRecord(ValueError):
-    """A film that cannot be made; the message says why and what to do."""
+    """The video cannot be created. The message gives the reason and the fix."""
 
 
 def check(path: Path) -> None:
-    """Whether a film can be written to ``path``.
+    """Check that a video can be written to ``path``.
 
     Raises:
-        CannotRecord: it cannot, in words for people.
+        CannotRecord: The suffix is unsupported, the file exists or the directory is missing.
     """
     if path.suffix.lower() not in SUFFIXES:
         raise CannotRecord(f"{path}: a film ends in {', '.join(SUFFIXES)}")
@@ -56,10 +56,10 @@ def check(path: Path) -> None:
 
 
 def record(recording: Recording, film: Film, progress: Progress = lambda _: None) -> int:
-    """Make the film; returns how many frames it has. What is half written is taken away again.
+    """Render the video and return its number of frames. A partial file is removed on failure.
 
     Raises:
-        CannotRecord: the file cannot be written.
+        CannotRecord: The file cannot be written.
     """
     check(film.path)
     session = Session(recording, still=film.still)
@@ -98,7 +98,7 @@ def _write(
 
 
 def _moments(film: Film, session: Session) -> Iterator[float]:
-    """The clock of the viewer, frame by frame, until the recording has been shown."""
+    """Yield the timestamp of each video frame until the recording has finished playing."""
     ended = 0
     for number in range(round(LONGEST_S * film.rate)):
         now_s = number / film.rate

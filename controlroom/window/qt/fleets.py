@@ -1,4 +1,4 @@
-"""All fleets in a small window, the worst first; each opens in a 3D window, which is a process of its own."""
+"""A small window that lists all fleets, worst first. Each fleet opens in its own 3D window process."""
 
 import asyncio
 import signal
@@ -32,7 +32,7 @@ QHeaderView::section { background: #080f1f; color: #8ea3c9; border: none; paddin
 
 
 class FleetsWindow(QMainWindow):
-    """The list. ``open_fleet`` is called with the one that the viewer wants to see."""
+    """The fleet list window. Calls ``open_fleet`` when the user activates a row."""
 
     def __init__(self, watch: FleetPoller, open_fleet: Callable[[Fleet], object]) -> None:
         super().__init__()
@@ -42,7 +42,7 @@ class FleetsWindow(QMainWindow):
         self._open_fleet = open_fleet
         self._shown: Sequence[FleetRow] = ()
         self._rows: Sequence[FleetRow] = ()
-        """Set by the thread that looks, and drawn by ours."""
+        """The latest rows, written by the polling thread and drawn by the GUI thread."""
         self._stop = threading.Event()
         self._looking = threading.Thread(target=self._look, name="fleets", daemon=True)
         self.list = QTreeWidget(self)
@@ -56,13 +56,13 @@ class FleetsWindow(QMainWindow):
         self._timer.timeout.connect(self.paint)
 
     def begin(self) -> None:
-        """Look at the fleets, and show them."""
+        """Start polling the fleets and show the window."""
         self._looking.start()
         self._timer.start(LOOK_MS)
         self.show()
 
     def closeEvent(self, event: QCloseEvent) -> None:
-        """Look no more; the windows that were opened from here stay."""
+        """Stop polling. The 3D windows opened from this list stay open."""
         self._timer.stop()
         self._stop.set()
         if self._looking.is_alive():
@@ -70,7 +70,7 @@ class FleetsWindow(QMainWindow):
         super().closeEvent(event)
 
     def paint(self) -> None:
-        """Show how the fleets stand; cheap when nothing has changed."""
+        """Draw the status of all fleets. Returns early if nothing has changed."""
         rows = self._rows
         if rows == self._shown:
             return
@@ -111,7 +111,10 @@ class FleetsWindow(QMainWindow):
 
 
 def run_fleets(watch: FleetPoller, words_for: Callable[[Fleet], Sequence[str]]) -> int:
-    """Show the list until it is closed; ``words_for`` a fleet are the arguments of the command that shows it."""
+    """Show the fleet list until it is closed, and return the exit code.
+
+    ``words_for`` returns the command-line arguments that open a fleet's 3D window.
+    """
     app = QApplication(sys.argv[:1])
     load_fonts()
     opened: list[subprocess.Popen[bytes]] = []
@@ -123,7 +126,7 @@ def run_fleets(watch: FleetPoller, words_for: Callable[[Fleet], Sequence[str]]) 
         opened.append(subprocess.Popen([*us, *words_for(fleet)], start_new_session=True))
 
     window = FleetsWindow(watch, open_fleet)
-    # The timer of the list has Python look at its signals.
+    # The list's refresh timer runs Python code regularly, which lets these handlers run.
     signal.signal(signal.SIGINT, lambda *_: window.close())
     signal.signal(signal.SIGTERM, lambda *_: window.close())
     window.begin()

@@ -1,4 +1,4 @@
-"""The window's own fonts, which lie in ``assets/fonts`` with their licences."""
+"""The fonts bundled for the window. They are in ``assets/fonts``, with their licences."""
 
 from functools import lru_cache
 from pathlib import Path
@@ -9,18 +9,18 @@ FOLDER = Path(__file__).resolve().parents[3] / "assets" / "fonts"
 FILES = ("Inter-Regular.otf", "Inter-SemiBold.otf", "JetBrainsMono-Regular.ttf")
 SANS, MONO = "Inter", "JetBrains Mono"
 BODY, SMALL, LARGE, CAPTION, TITLE = 12, 10, 17, 26, 15
-"""Sizes in pixels of a screen whose scale is 1; Qt multiplies them on a denser one."""
+"""Font sizes in logical pixels. Qt scales them on high-DPI displays."""
 
 
 class FontMissing(ValueError):
-    """A font that cannot be loaded; the message names the file."""
+    """A font cannot be loaded. The message names the file."""
 
 
 def load_fonts() -> tuple[str, ...]:
-    """Register the fonts with Qt; returns their families. Needs a ``QGuiApplication``.
+    """Register the fonts with Qt and return their family names. Requires a ``QGuiApplication``.
 
     Raises:
-        FontMissing: a file is missing or is no font.
+        FontMissing: A file is missing or is not a valid font.
     """
     families: list[str] = []
     for name in FILES:
@@ -33,12 +33,12 @@ def load_fonts() -> tuple[str, ...]:
 
 @lru_cache(maxsize=32)
 def font(size: int = BODY, *, mono: bool = False, bold: bool = False) -> QFont:
-    """One of the window's fonts, ``size`` pixels high."""
+    """Return one of the window's fonts at a height of ``size`` pixels."""
     found = QFont(MONO if mono else SANS)
     found.setPixelSize(size)
     if bold:
         found.setWeight(QFont.Weight.DemiBold)
     if not mono:
-        # Figures of one width: a number that changes must not make its neighbours jump.
+        # Use tabular digits, so that a changing number does not shift the text next to it.
         found.setFeature(QFont.Tag("tnum"), 1)
     return found

@@ -1,38 +1,43 @@
-"""Who draws on this machine, and how the window therefore draws."""
+"""Detection of the OpenGL renderer, and the choice of render settings for it."""
 
 from typing import NamedTuple
 
 from PySide6.QtGui import QOffscreenSurface, QOpenGLContext
 
 SOFTWARE = ("llvmpipe", "softpipe", "swrast", "software rasterizer")
-"""Names of the processor, when it stands in for a graphics card (Mesa's drivers)."""
+"""Names of the software renderers (Mesa's CPU drivers)."""
 SMOOTH_SAMPLES = 4
 MOST_PIXELS = 1280 * 720
-"""A processor draws no more of them at low quality: a larger window gets the picture enlarged, below
-labels and panels that stay sharp."""
+"""Maximum number of pixels that the CPU renders at low quality.
+
+In a larger window the scene is upscaled, while labels and panels stay sharp.
+"""
 _GL_RENDERER = 0x1F01
 
 
 class Drawing(NamedTuple):
-    """How the scene is drawn."""
+    """The settings with which the scene is rendered."""
 
     painted: bool
-    """Off screen, and from there painted like any panel. Where the processor is the graphics card,
-    letting OpenGL lay the scene under the panels costs more than drawing it."""
+    """Whether to render off screen and paint the result like any other widget.
+
+    With a software renderer, compositing the scene and the panels in OpenGL costs more than
+    rendering the scene.
+    """
     samples: int
-    """Of each pixel, for smooth edges; 0 for one."""
+    """Antialiasing samples per pixel. 0 disables antialiasing."""
     plain: bool
-    """Without what costs much and tells nothing."""
+    """Whether to omit expensive, purely decorative effects."""
     most_pixels: int
-    """Of the scene's picture; 0 for as many as the window has."""
+    """Maximum number of pixels in the rendered scene, or 0 for the window's full resolution."""
 
 
 def drawing(quality: str, renderer: str) -> Drawing:
-    """How to draw at ``low``, ``high`` or ``auto``: high unless the processor draws.
+    """Return the render settings for a quality level.
 
     Args:
-        quality: what the viewer asked for.
-        renderer: OpenGL's name of who draws; without one there is no graphics card either.
+        quality: ``low``, ``high`` or ``auto``. ``auto`` means high unless rendering is in software.
+        renderer: The OpenGL renderer's name. An empty name means that there is no GPU.
     """
     software = not renderer or any(name in renderer.lower() for name in SOFTWARE)
     if quality == "high" or (quality == "auto" and not software):
@@ -41,7 +46,7 @@ def drawing(quality: str, renderer: str) -> Drawing:
 
 
 def renderer_name() -> str:
-    """OpenGL's own name of who draws, empty where there is no OpenGL; needs a ``QApplication``."""
+    """Return the OpenGL renderer's name, or "" without OpenGL. Requires a ``QApplication``."""
     surface, context = QOffscreenSurface(), QOpenGLContext()
     surface.create()
     if not context.create() or not context.makeCurrent(surface):

@@ -1,4 +1,4 @@
-"""Short messages to the viewer, and the sentences of the presentation."""
+"""Toast messages, presentation captions and connection status cards."""
 
 from PySide6.QtCore import QPointF, QRect, QRectF, Qt, QTimer
 from PySide6.QtGui import QFont, QFontMetricsF, QPainter, QPaintEvent, QPixmap
@@ -15,7 +15,7 @@ CAPTION_HIGH = 132
 
 
 class Toast(QLabel):
-    """One line that leaves by itself."""
+    """A one-line message that disappears after a few seconds."""
 
     def __init__(self, parent: QWidget) -> None:
         super().__init__(parent)
@@ -28,7 +28,7 @@ class Toast(QLabel):
         self.hide()
 
     def say(self, words: str, *, good: bool = True) -> None:
-        """Show a line for some seconds."""
+        """Show a success or error message for a few seconds."""
         self.setText(f"{'✓' if good else '✖'}  {words}")
         self.adjustSize()
         parent = self.parentWidget()
@@ -40,7 +40,7 @@ class Toast(QLabel):
 
 
 class CaptionStrip(QWidget):
-    """The sentence of the presentation, large, across the lower part of the picture."""
+    """Widget that shows the presentation's caption in large type across the bottom of the view."""
 
     def __init__(self, parent: QWidget) -> None:
         super().__init__(parent)
@@ -53,7 +53,7 @@ class CaptionStrip(QWidget):
         self.hide()
 
     def say(self, caption: Caption) -> None:
-        """Show a sentence."""
+        """Display ``caption``."""
         if caption != self.caption:
             self.caption = caption
             self.setAccessibleName(f"{caption.title}. {caption.sub}")
@@ -61,13 +61,13 @@ class CaptionStrip(QWidget):
 
     @property
     def covered(self) -> QRect:
-        """What the sentence covers of the window."""
+        """The rectangle of the window that the caption covers."""
         if self.caption is None:
             return QRect()
         return _box(self.caption, self.width()).toAlignedRect().translated(self.pos())
 
     def paintEvent(self, _event: QPaintEvent) -> None:
-        """Put the sentence on the screen; where the scene is painted, that is once a frame."""
+        """Paint the caption from a cached pixmap. With software rendering this runs on every frame."""
         if self._painted != (self.caption, self.width()):
             self._painted = (self.caption, self.width())
             self._pixmap = self._sheet.painted(
@@ -80,7 +80,7 @@ class CaptionStrip(QWidget):
 
 
 def _rows(caption: Caption) -> tuple[tuple[str, QFont, Colour, float], ...]:
-    """Words, font, colour and base line of each row."""
+    """Return the text, font, colour and baseline of each row of a caption."""
     return (
         (caption.eyebrow, font(SMALL + 1, mono=True), caption.colour, 26.0),
         (caption.title, font(CAPTION + 4, bold=True), INK, 66.0),
@@ -89,7 +89,7 @@ def _rows(caption: Caption) -> tuple[tuple[str, QFont, Colour, float], ...]:
 
 
 def _box(caption: Caption, width: int) -> QRectF:
-    """What a sentence covers of a strip of ``width`` pixels."""
+    """Return the rectangle that a caption covers in a strip ``width`` pixels wide."""
     widest = max(
         QFontMetricsF(chosen).horizontalAdvance(words) for words, chosen, _, _ in _rows(caption)
     )
@@ -98,7 +98,7 @@ def _box(caption: Caption, width: int) -> QRectF:
 
 
 def paint_caption(painter: QPainter, caption: Caption | None, width: int) -> None:
-    """Paint a sentence at the painter's origin, across ``width`` pixels."""
+    """Paint a caption at the painter's origin, centred in ``width`` pixels."""
     if caption is None:
         return
     painter.setRenderHint(QPainter.RenderHint.Antialiasing)
@@ -118,7 +118,7 @@ def paint_caption(painter: QPainter, caption: Caption | None, width: int) -> Non
 
 
 def waiting_card(reason: str, retry_s: int, address: str) -> Card:
-    """What the window says while there is no engine."""
+    """Return the card that is shown while the window waits for an engine."""
     again = f"next try in {retry_s} s" if retry_s else "trying now"
     rows: list[Row] = [
         text("○  Waiting for an engine", INK, large=True),
@@ -131,7 +131,7 @@ def waiting_card(reason: str, retry_s: int, address: str) -> Card:
 
 
 def stale_card(reason: str, age_s: float, retry_s: int) -> Card:
-    """What the window says when it shows what is no longer current."""
+    """Return the card that warns that the displayed state is stale."""
     again = f"; next try in {retry_s} s" if retry_s else ""
     words = f"✖ NOT CONNECTED  shown is what was {age_s:.0f} s ago{again}"
     return Card("", (text(words, (255, 90, 54)), text(reason, DIM)), (255, 90, 54))

@@ -1,4 +1,4 @@
-"""What lies over the scene: labels that stay with their things, and panels that say how it stands."""
+"""Widgets that overlay the scene: labels that track their objects, and status panels."""
 
 from collections.abc import Sequence
 
@@ -13,7 +13,7 @@ from controlroom.window.scene.labels import Label, Placed, placed
 
 
 class LabelLayer(QWidget):
-    """Labels over the whole view; repaints only where one has changed."""
+    """Transparent layer with all labels of the view. Repaints only when a label has changed."""
 
     def __init__(self, parent: QWidget) -> None:
         super().__init__(parent)
@@ -25,11 +25,11 @@ class LabelLayer(QWidget):
 
     @property
     def shown(self) -> Sequence[Placed]:
-        """The labels on screen."""
+        """The labels that are currently displayed."""
         return self._shown
 
     def show_labels(self, wanted: Sequence[Label], eye: Eye, covered: Sequence[QRect] = ()) -> None:
-        """Show as many of ``wanted`` as there is room for outside what is covered."""
+        """Display as many of the ``wanted`` labels as fit outside the ``covered`` rectangles."""
         taken = [(it.left(), it.top(), it.right(), it.bottom()) for it in covered]
         found = placed(wanted, eye, self._painter.measure, taken)
         drawn = [
@@ -43,7 +43,7 @@ class LabelLayer(QWidget):
         self.update(region.united(self._region()))
 
     def clear(self) -> None:
-        """Show none."""
+        """Remove all labels."""
         region = self._region()
         self._shown, self._drawn = [], []
         self.update(region)
@@ -58,7 +58,7 @@ class LabelLayer(QWidget):
         return region
 
     def paintEvent(self, event: QPaintEvent) -> None:
-        """Paint the labels that the event touches."""
+        """Paint the labels in the event's region."""
         painter = QPainter(self)
         painter.setClipRegion(event.region())
         self._painter.paint(painter, self._shown)
@@ -66,7 +66,7 @@ class LabelLayer(QWidget):
 
 
 class Panel(QWidget):
-    """One card; painted into a pixmap when it says something new, and from there to the screen."""
+    """Widget that shows one card. The card is cached as a pixmap until its content changes."""
 
     def __init__(self, parent: QWidget, width: int) -> None:
         super().__init__(parent)
@@ -77,15 +77,15 @@ class Panel(QWidget):
         self._sheet = Sheet()
         self._pixmap = QPixmap()
         self.painted = 0
-        """How often it was painted anew."""
+        """Number of times that the pixmap was repainted."""
 
     @property
     def card(self) -> Card | None:
-        """What it says."""
+        """The displayed card."""
         return self._card
 
     def show_card(self, card: Card | None, width: int | None = None) -> None:
-        """Say something; nothing hides it."""
+        """Display ``card``, or hide the panel if it is None."""
         wide = width or self._wide
         if card is None:
             self._card = None
@@ -105,7 +105,7 @@ class Panel(QWidget):
         self.setAccessibleName(card.title)
 
     def paintEvent(self, _event: QPaintEvent) -> None:
-        """Put the pixmap on the screen."""
+        """Paint the cached pixmap."""
         painter = QPainter(self)
         painter.drawPixmap(0, 0, self._pixmap)
         painter.end()

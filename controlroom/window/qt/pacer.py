@@ -1,7 +1,7 @@
-"""When the next frame is drawn: after the last one is on screen, and not before it is due.
+"""Frame pacing for the 3D view.
 
-The next frame is made when the last one is on screen, but not before a sixtieth of a second has
-passed, since a screen without vsync would take hundreds.
+The next frame is drawn when the previous one is on screen, but at most 60 times a second. Without
+this limit, a display without vsync would get hundreds of frames per second.
 """
 
 import time
@@ -12,19 +12,19 @@ from PySide6.QtCore import QObject, Qt, QTimer, SignalInstance
 
 FRAME_S = 1 / 60
 EARLY_S = 0.0015
-"""A frame that is due this soon is made at once."""
+"""A frame that is due within this time is drawn immediately."""
 HEARTBEAT_MS = 250
-"""A window that the screen does not show is not told of frames: it looks after itself."""
+"""Interval of the fallback timer, because a hidden window gets no "frame shown" signals."""
 REMEMBERED = 4_096
 
 
 class Pacer(QObject):
-    """Calls ``draw`` for each frame that shall be shown.
+    """Timer that calls ``draw`` whenever the next frame is due.
 
     Args:
-        owner: whoever it lives with.
-        shown: tells that a frame is on screen.
-        draw: makes the next frame and lets it be shown.
+        owner: The Qt parent object.
+        shown: Signal that is emitted when a frame is on screen.
+        draw: Renders the next frame and schedules it for display.
     """
 
     def __init__(
@@ -32,10 +32,10 @@ class Pacer(QObject):
     ) -> None:  # fmt: skip
         super().__init__(owner)
         self.frame_s = FRAME_S
-        """The least time between two frames; 0 for as many as there can be."""
+        """Minimum time between two frames, or 0 for no limit."""
         self.frames = 0
         self.intervals: deque[float] = deque(maxlen=REMEMBERED)
-        """Seconds between the newest swaps."""
+        """Seconds between the most recent buffer swaps."""
         self._draw = draw
         self._swapped_s = 0.0
         self._begun_s = 0.0
@@ -49,12 +49,12 @@ class Pacer(QObject):
         shown.connect(self._after_swap)
 
     def start(self) -> None:
-        """Begin to draw."""
+        """Start drawing frames."""
         self._heartbeat.start(HEARTBEAT_MS)
         self._begin()
 
     def stop(self) -> None:
-        """Draw no more."""
+        """Stop drawing frames."""
         self.stopped = True
         self._heartbeat.stop()
         self._due.stop()
@@ -76,7 +76,7 @@ class Pacer(QObject):
         self._due.start(max(0, round(left_s * 1000)) if left_s > EARLY_S else 0)
 
     def _wake(self) -> None:
-        """Nothing was swapped for a while: the window was hidden, or is about to be shown."""
+        """Draw a frame if none was shown for a while, because the window is or was hidden."""
         idle_s = time.perf_counter() - max(self._swapped_s, self._begun_s)
         if idle_s * 1000 > HEARTBEAT_MS and not self._due.isActive():
             self._begin()

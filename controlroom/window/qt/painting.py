@@ -1,4 +1,4 @@
-"""Cards and labels with a ``QPainter``: on a widget of the window, or on a picture off screen."""
+"""Painting of cards and labels with a ``QPainter``, on a widget or on an off-screen image."""
 
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
@@ -21,15 +21,15 @@ MAX_PIXMAPS = 512
 
 
 def qcolor(colour: Colour, opacity: float = 1.0) -> QColor:
-    """Qt's form of a colour."""
+    """Convert an RGB tuple to a ``QColor``."""
     return QColor(*colour, round(255 * opacity))
 
 
 class Sheet:
-    """One pixmap that everything is painted on in turn; what is kept is a copy.
+    """A reusable pixmap to paint on. Callers get a copy of the result.
 
-    PySide (6.11) takes six references to None for each new thing that is painted on, and never gives
-    them back; for one that it has seen before it takes none.
+    This works around a leak in PySide 6.11, which takes six references to None for each new paint
+    device and never releases them. Reusing a device leaks nothing.
     """
 
     def __init__(self) -> None:
@@ -38,7 +38,7 @@ class Sheet:
     def painted(
         self, width: float, height: float, ratio: float, paint: Callable[[QPainter], None]
     ) -> QPixmap:
-        """What ``paint`` paints at the painter's origin, so large in logical pixels."""
+        """Call ``paint`` and return the result as a pixmap of the given size in logical pixels."""
         size = QSize(round(width * ratio), round(height * ratio))
         if size.width() > self._pixmap.width() or size.height() > self._pixmap.height():
             self._pixmap = QPixmap(size.expandedTo(self._pixmap.size()))
@@ -54,7 +54,7 @@ class Sheet:
 
 
 def height_of(card: Card) -> int:
-    """How high a card is, in pixels."""
+    """Return a card's height in pixels."""
     title = LINE if card.title else 0
     return round(2 * PAD - 6 + title + sum(map(_row_height, card.rows)))
 
@@ -146,7 +146,7 @@ def _bar(painter: QPainter, bar: Bar, y: float, width: int) -> None:
 
 
 def _spark(painter: QPainter, spark: Spark, y: float, width: int) -> None:
-    """One column a value: high is good, and what failed hangs red from the top."""
+    """Paint a sparkline with one column per value: successes in green, failures in red from the top."""
     left, room = float(PAD), width - 2.0 * PAD
     high, top = SPARK_HIGH - 12.0, y + 5
     painter.setPen(Qt.PenStyle.NoPen)
@@ -171,10 +171,10 @@ def _spark(painter: QPainter, spark: Spark, y: float, width: int) -> None:
 
 
 class LabelPainter:
-    """Paints labels from pixmaps that are made once for each wording.
+    """Painter for labels, with a cache of one pixmap per label text.
 
     Args:
-        ratio: device pixels of one logical pixel.
+        ratio: Device pixels per logical pixel.
     """
 
     def __init__(self, ratio: float = 1.0) -> None:
@@ -183,12 +183,12 @@ class LabelPainter:
         self._made: OrderedDict[tuple[str, str, Colour, Colour], QPixmap] = OrderedDict()
 
     def measure(self, label: Label) -> tuple[float, float]:
-        """Width and height in logical pixels that ``label`` needs."""
+        """Return the width and height of ``label`` in logical pixels."""
         pixmap = self._pixmap(label)
         return pixmap.width() / self.ratio, pixmap.height() / self.ratio
 
     def paint(self, painter: QPainter, found: Sequence[Placed]) -> None:
-        """Draw labels where ``scene.labels.placed`` put them."""
+        """Draw labels at the positions computed by ``scene.labels.placed``."""
         for placed in found:
             pixmap = self._pixmap(placed.label)
             painter.setOpacity(placed.opacity)
@@ -209,7 +209,7 @@ class LabelPainter:
 
 
 def _drawn(label: Label, ratio: float, sheet: Sheet) -> QPixmap:
-    """A label on a dark haze, so that it is read before bright things too."""
+    """Render a label on a translucent dark background, so that it is readable over bright objects."""
     title, sub = font(BODY, bold=True), font(SMALL, mono=True)
     wide = max(
         QFontMetricsF(title).horizontalAdvance(label.title),

@@ -1,4 +1,4 @@
-"""The panels over the scene: which of them there are, what each says now, and where it stands."""
+"""The panels that overlay the scene: their creation, content updates and layout."""
 
 from PySide6.QtCore import QRect
 from PySide6.QtWidgets import QWidget
@@ -19,20 +19,23 @@ from controlroom.window.transport import Mode
 EDGE = 16
 INCIDENT_WIDE, COUNCIL_WIDE, LEGEND_WIDE, NOTICE_WIDE = 336, 268, 292, 470
 MOST_COVERED = 0.3
-"""Of a low window, captions may lie over more than the picture gives way for."""
+"""Maximum fraction of the view's height reserved for captions. In a short window they may cover more."""
 NARROW, NARROWEST = 900, 560
-"""Where the scene has less width, the legend and the council's panel would lie over each other; and the
-incident's panel over what the drawer tells of."""
+"""Scene widths below which panels are hidden to avoid overlaps.
+
+Below ``NARROW``, the legend and the agents panel would overlap. Below ``NARROWEST``, the incident
+panel would cover the object that the drawer describes.
+"""
 
 
 class Panels:
-    """Everything that is written over the scene, apart from its labels.
+    """All overlays of the scene except its labels.
 
     Args:
-        ground: the widget they lie on.
-        session: what they tell of.
-        drawer: at the right edge.
-        bar: at the bottom.
+        ground: The parent widget.
+        session: The source of the displayed data.
+        drawer: The details drawer at the right edge.
+        bar: The transport bar at the bottom.
     """
 
     def __init__(
@@ -60,7 +63,7 @@ class Panels:
         self.legend.hide()
 
     def lay_out(self) -> QRect:
-        """Put everything where it belongs for the size of the window; what is free for the scene."""
+        """Position all panels for the current window size, and return the area left for the scene."""
         width, height = self._ground.width(), self._ground.height()
         free = self._free
         bottom = height - HEIGHT - 12
@@ -81,32 +84,32 @@ class Panels:
         return seen
 
     def open_drawer(self, drawer: QWidget | None) -> None:
-        """Let one of the drawers be open, or none."""
+        """Open ``drawer`` and close the other one, or close both if ``drawer`` is None."""
         for each in (self.drawer, self.deploys):
             each.setVisible(each is drawer)
         if drawer is not None:
             drawer.raise_()
 
     def covered(self) -> list[QRect]:
-        """Where the picture cannot be seen: labels keep out of there."""
+        """Return the rectangles that panels cover, which labels must avoid."""
         shown = (self.incident, self.council, self.legend, self.notices)
         found = [panel.geometry() for panel in shown if not panel.isHidden()]
         return found if self.caption.isHidden() else [*found, self.caption.covered]
 
     @property
     def painted(self) -> int:
-        """How often any of them was painted anew."""
+        """Total number of repaints of the panels and the transport bar."""
         panels = (self.incident, self.council, self.legend, self.notices)
         return sum(panel.painted for panel in panels) + self.bar.painted
 
     def refresh(self, frame: Frame, now_s: float) -> None:
-        """Say what holds now; whatever says the same as before costs nothing."""
+        """Refresh all panels. Panels with unchanged content are not repainted."""
         for part in self._parts:
             part(frame, now_s)
         self.lay_out()
 
     def refresh_next(self, frame: Frame, now_s: float) -> None:
-        """Say a part of it, the next one: all in one frame would make that frame a long one."""
+        """Refresh the next group of panels in rotation, because all at once would slow down the frame."""
         self._parts[self._next](frame, now_s)
         self._next = (self._next + 1) % len(self._parts)
         if self._next == 0:
@@ -135,7 +138,7 @@ class Panels:
 
     @property
     def _free(self) -> int:
-        """The width that a drawer leaves."""
+        """The window's width minus the width of an open drawer."""
         opened = self.drawer.isVisible() or self.deploys.isVisible()
         return self._ground.width() - (WIDE if opened else 0)
 
@@ -160,7 +163,7 @@ class Panels:
         self._show(self.notices, self._notice(frame, now_s))
 
     def _tell(self, frame: Frame, now_s: float) -> None:
-        """Say the next sentence of the presentation, and let the camera look at what it tells."""
+        """Show the presentation's current caption, point the camera at its subject and pace playback."""
         session = self._session
         transport = session.transport
         said = self._presenter.step(now_s, frame.t_s, cues(session.timeline.marks()), frame.state)
@@ -174,7 +177,7 @@ class Panels:
             transport.pace(speed, now_s)
 
     def _notice(self, frame: Frame, now_s: float) -> Card | None:
-        """What a person must know now: first of all whether what he sees is true."""
+        """Return the card with urgent notices. A missing or stale connection takes priority."""
         store = self._session.store
         now_ns = int(now_s * 1e9)
         status = store.status(now_ns)

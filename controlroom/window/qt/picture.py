@@ -1,7 +1,7 @@
-"""The window without a window: the same scene, labels and panels, painted into pictures.
+"""Off-screen rendering of the window's scene, labels and panels to images.
 
-For films and for the pictures of the documentation. Needs no screen: VTK draws off screen and Qt
-paints with its ``offscreen`` platform.
+Used for videos and for the documentation's screenshots. No display is needed: VTK renders off
+screen, and Qt uses its ``offscreen`` platform.
 """
 
 import os
@@ -25,11 +25,11 @@ from controlroom.window.scene.offscreen import SMOOTH, Picture, Studio
 from controlroom.window.session import Session
 
 SETTLES_S = 5.0
-"""A camera has long arrived by then."""
+"""Time after which any camera flight has certainly finished."""
 
 
 def application() -> QApplication:
-    """Qt for painting only, with the window's fonts; what runs already is kept."""
+    """Return the running ``QApplication``, or create an off-screen one with the window's fonts."""
     running = QApplication.instance()
     if running is None:
         os.environ["QT_QPA_PLATFORM"] = "offscreen"
@@ -40,14 +40,14 @@ def application() -> QApplication:
 
 
 class Photographer:
-    """Takes pictures of a session.
+    """Renderer that produces images of a session as the window would show it.
 
     Args:
-        session: of a recording, usually.
-        width: of the pictures, in pixels.
-        height: of the pictures, in pixels.
-        presenting: with captions in place of panels.
-        samples: a pixel, for smooth edges.
+        session: The session to render, usually of a recording.
+        width: Image width in pixels.
+        height: Image height in pixels.
+        presenting: Whether to show captions instead of panels.
+        samples: Antialiasing samples per pixel.
     """
 
     def __init__(
@@ -77,11 +77,11 @@ class Photographer:
 
     @property
     def renderer_name(self) -> str:
-        """Who draws the scene."""
+        """The name of the OpenGL renderer."""
         return self.studio.renderer_name
 
     def picture(self, now_s: float) -> Picture:
-        """What the window shows at ``now_s`` on its clock: ``(height, width, 3)``."""
+        """Render the window at time ``now_s`` to an array of shape ``(height, width, 3)``."""
         frame, eye = self.frame(now_s)
         scene = self.studio.picture(eye)
         height, width, _ = scene.shape
@@ -96,28 +96,29 @@ class Photographer:
         return pixels_of(self._image)
 
     def frame(self, now_s: float) -> tuple[Frame, Eye]:
-        """Work out what is to be seen at ``now_s``, and by which eye."""
+        """Compute the frame and the camera for time ``now_s``."""
         width, height = self._free.width(), self._free.height()
         if not self._framed:
-            # The camera finds out how large the council is from a frame, and flies there.
+            # The camera needs one frame to learn the size of the ring of agents, and then flies to
+            # fit it.
             self._session.frame(now_s - SETTLES_S, width, height)
             self._session.frame(now_s - SETTLES_S, width, height)
             self._framed = True
         return self._session.frame(now_s, width, height)
 
     def write_labels(self, painter: QPainter, frame: Frame, eye: Eye) -> int:
-        """Paint the labels of ``frame``, clear of the panels; returns how many."""
+        """Paint the labels of ``frame`` outside the panels, and return how many were painted."""
         covered = [_box(it) for it in self.panels.covered()]
         found = placed(labels(frame, eye), eye, self._labels.measure, covered)
         self._labels.paint(painter, found)
         return len(found)
 
     def write_panels(self, painter: QPainter) -> None:
-        """Paint the panels as they were refreshed last."""
+        """Paint the panels with the content of their last refresh."""
         self._ground.render(painter, QPoint(), QRegion(), QWidget.RenderFlag.DrawChildren)
 
     def close(self) -> None:
-        """Give everything back."""
+        """Release all rendering resources."""
         self.studio.close()
         self._ground.close()
         self._ground.deleteLater()
@@ -128,7 +129,7 @@ def _box(it: QRect) -> tuple[float, float, float, float]:
 
 
 def pixels_of(image: QImage) -> Picture:
-    """A picture's pixels, ``(height, width, 3)``."""
+    """Convert a ``QImage`` to an RGB array of shape ``(height, width, 3)``."""
     image = image.convertToFormat(QImage.Format.Format_RGB888)
     rows = np.frombuffer(image.constBits(), np.uint8).reshape(image.height(), image.bytesPerLine())
     return rows[:, : 3 * image.width()].reshape(image.height(), image.width(), 3).copy()

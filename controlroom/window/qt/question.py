@@ -1,4 +1,4 @@
-"""What lies over the scene for a moment: a question, a line to write, a list to read."""
+"""Dialogs that overlay the scene: confirmations, option lists, text input and the key help."""
 
 from collections.abc import Callable, Sequence
 
@@ -18,12 +18,12 @@ from PySide6.QtWidgets import (
 from engine.stream.state import ScreenState
 
 Void = Callable[[ScreenState], str]
-"""Why a question no longer makes sense, given the live state; empty while it does."""
+"""Callback that returns why a dialog no longer applies to the live state, or an empty string."""
 WIDE = 460
 
 
 class Box(QFrame):
-    """A frame in the middle of its parent that takes the keys while it is there."""
+    """Base class of dialogs: a frame centred in its parent that captures all key presses."""
 
     closed = Signal()
 
@@ -39,10 +39,10 @@ class Box(QFrame):
         self.say(title, "title")
 
     def say(self, words: str, name: str = "") -> QLabel:
-        """Add a line of words."""
+        """Add a line of text to the dialog."""
         label = QLabel(self)
         label.setObjectName(name)
-        # Words come from elsewhere: they are shown as they are, never read as markup.
+        # The text may be untrusted, so it is never parsed as markup.
         label.setTextFormat(Qt.TextFormat.PlainText)
         label.setText(words)
         label.setWordWrap(True)
@@ -50,7 +50,7 @@ class Box(QFrame):
         return label
 
     def open(self) -> None:
-        """Show it in the middle, with the keys."""
+        """Show the dialog centred in its parent and give it the keyboard focus."""
         self.adjustSize()
         parent = self.parentWidget()
         if parent is not None:
@@ -61,22 +61,22 @@ class Box(QFrame):
         self.setFocus()
 
     def leave(self) -> None:
-        """Close it for good."""
+        """Close and delete the dialog."""
         self.hide()
         self.closed.emit()
         self.deleteLater()
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
-        """Escape and enter close it; no key goes further."""
+        """Close the dialog on Escape or Enter. No key press is passed on."""
         if event.key() in (Qt.Key.Key_Escape, Qt.Key.Key_Return, Qt.Key.Key_Enter):
             self.leave()
         event.accept()
 
 
 class Question(Box):
-    """Asks once. Enter and escape say no; only y, or its button, says yes.
+    """Yes/no dialog. Only Y or the yes button confirms; Enter and Escape decline.
 
-    A question about something that has moved on is void: it says so, and every key says no.
+    If the state that the dialog refers to changes, the dialog is marked as void and any key declines.
     """
 
     answered = Signal(bool)
@@ -102,7 +102,7 @@ class Question(Box):
         self.rows.addLayout(buttons)
 
     def check(self, live: ScreenState) -> None:
-        """Look whether the question still makes sense."""
+        """Mark the dialog as void if it no longer applies to the live state."""
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason
@@ -117,7 +117,7 @@ class Question(Box):
         self.answered.emit(said)
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
-        """Take an answer."""
+        """Confirm on Y and decline on Enter or Escape. Auto-repeated keys are ignored."""
         event.accept()
         if event.isAutoRepeat():
             return
@@ -129,12 +129,12 @@ class Question(Box):
 
 
 class Choose(Box):
-    """Offers some things by digit and button. Enter and escape choose none of them."""
+    """Dialog with options that are selected by digit or button. Enter and Escape cancel."""
 
     chosen = Signal(str)
 
     def __init__(self, parent: QWidget, title: str, choices: Sequence[tuple[str, str]]) -> None:
-        """Offer ``choices``: the name that ``chosen`` gives, and its words."""
+        """Create the dialog from (name, description) pairs. The signal ``chosen`` emits the name."""
         super().__init__(parent, title)
         self._names = [name for name, _ in choices]
         for number, (name, words) in enumerate(choices, 1):
@@ -149,7 +149,7 @@ class Choose(Box):
         self.chosen.emit(name)
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
-        """Take a digit."""
+        """Select the option that belongs to the pressed digit."""
         place = event.key() - Qt.Key.Key_1
         if 0 <= place < len(self._names):
             event.accept()
@@ -159,7 +159,7 @@ class Choose(Box):
 
 
 class Line(Box):
-    """One line to write; empty when the viewer thinks better of it."""
+    """Dialog with a one-line text input. It emits nothing if the user cancels or enters no text."""
 
     written = Signal(str)
 
@@ -180,14 +180,14 @@ class Line(Box):
             self.written.emit(words)
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
-        """Escape leaves; what else there is to press is the line's."""
+        """Close the dialog on Escape. The input field handles all other keys."""
         if event.key() == Qt.Key.Key_Escape:
             self.leave()
         event.accept()
 
 
 class KeyHelp(Box):
-    """Which key does what, the viewer's own keys included."""
+    """Dialog that lists the key bindings, including the user's custom keys."""
 
     def __init__(
         self, parent: QWidget, groups: Sequence[tuple[str, Sequence[tuple[str, str]]]]
@@ -216,7 +216,7 @@ class KeyHelp(Box):
         grid.addWidget(label, row, column)
 
     def keyPressEvent(self, event: QKeyEvent) -> None:
-        """Any key closes it."""
+        """Close the dialog on any key except a modifier."""
         event.accept()
         if event.key() not in (Qt.Key.Key_Shift, Qt.Key.Key_Control, Qt.Key.Key_Alt):
             self.leave()

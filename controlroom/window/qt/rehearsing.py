@@ -1,4 +1,4 @@
-"""A drill from the window: which one, whether really, and then the signed order."""
+"""Starting a drill from the window: select it, confirm it and send the signed command."""
 
 import time
 
@@ -11,7 +11,7 @@ from controlroom.window.qt.question import Choose, Question
 
 
 class Rehearsing:
-    """Asks over ``ground`` and orders through ``hand``."""
+    """Shows the drill dialogs over the widget ``ground`` and sends the command through ``hand``."""
 
     def __init__(self, hand: Commanding, ground: QWidget, store: Store) -> None:
         self._hand = hand
@@ -19,7 +19,7 @@ class Rehearsing:
         self._store = store
 
     def offer(self) -> None:
-        """Offer the experiments, where one may be ordered now."""
+        """Open the list of drills, or show why no drill can be started now."""
         if not self._hand.may_order():
             return
         live = self._store.live

@@ -1,4 +1,4 @@
-"""Opens the window and stays until it is closed."""
+"""Startup and event loop of the 3D window."""
 
 import gc
 import signal
@@ -24,32 +24,32 @@ from engine.stream.recording import Recording
 from engine.stream.runs import Place
 
 SIGNALS_MS = 200
-"""Python looks at its signals only while it runs: so often, at least."""
+"""Interval at which Python code runs during the Qt event loop, so that signals are handled."""
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """What the command line asked for."""
+    """The window's command-line options."""
 
     place: Place | Afar | None = None
-    """Where the engine is; none for a recording."""
+    """The engine to connect to, or None for a recording."""
     recording: Recording | None = None
     keys: Mapping[str, str] = {}
     quality: str = "auto"
     renderer: str = ""
-    """Who draws, by OpenGL's name; empty: whoever does so on this machine."""
+    """The OpenGL renderer's name. If empty, it is detected."""
     presenting: bool = False
     still: bool = False
     announcing: bool = False
-    """Whether to say on standard output when the swarm is seen: whoever started us may wait for it."""
+    """Whether to print a line to stdout once the swarm is visible, for a waiting parent process."""
 
 
 def run_window(wanted: Wanted) -> int:
-    """Show the window until it is closed; Ctrl-C in the terminal closes it too."""
+    """Show the window until it is closed, and return the exit code. Ctrl-C in the terminal closes it."""
     app = QApplication.instance() or QApplication(sys.argv[:1])
     assert isinstance(app, QApplication)
     app.setApplicationName("Incident Commander")
     load_fonts()
-    # VTK's own warnings are about itself; what a viewer must know is said in the window.
+    # Hide VTK's internal warnings. Anything that the user needs to know is shown in the window.
     vtkLogger.SetStderrVerbosity(vtkLogger.VERBOSITY_ERROR)
     window = open_window(wanted)
     signal.signal(signal.SIGINT, lambda *_: window.close())
@@ -57,7 +57,8 @@ def run_window(wanted: Wanted) -> int:
     looking = QTimer()
 
     def look() -> None:
-        # A signal that came before the loop began has closed the window, and the loop knows nothing.
+        # A signal may have closed the window before the event loop started, which the loop would
+        # not notice.
         if window.is_closed:
             app.quit()
 
@@ -75,10 +76,10 @@ def run_window(wanted: Wanted) -> int:
 
 
 def check_keys(keys: Mapping[str, str]) -> None:
-    """Refuse keys that no keyboard has.
+    """Check that Qt recognizes all keys in the keymap.
 
     Raises:
-        BadKeymap: names the first of them and the remedy.
+        BadKeymap: A key is invalid. The message names the first such key and gives valid examples.
     """
     for action, words in keys.items():
         for word in words.split():
@@ -89,7 +90,7 @@ def check_keys(keys: Mapping[str, str]) -> None:
 
 
 def _announce(window: ControlRoomWindow) -> None:
-    """Say a word on standard output once a state is on screen."""
+    """Print ``shown`` to stdout once the first state with agents has been drawn."""
 
     def drawn() -> None:
         if window.view.frames and window.session.shown.agents:
@@ -101,12 +102,12 @@ def _announce(window: ControlRoomWindow) -> None:
 
 
 def settle() -> None:
-    """Tell Python's collector that what is loaded stays: to look at all of it takes ten frames' time."""
+    """Exclude all loaded objects from garbage collection, because scanning them takes ten frames."""
     gc.freeze()
 
 
 def open_window(wanted: Wanted) -> ControlRoomWindow:
-    """The window, not shown yet."""
+    """Create the window without showing it."""
     session = Session(wanted.recording, still=wanted.still)
     feed: Feed | None = None
     place: PlaceLike

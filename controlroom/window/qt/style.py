@@ -1,4 +1,4 @@
-"""How the window's ordinary widgets look: one sheet, the colours of the scene."""
+"""The Qt style sheet of the window's standard widgets, in the scene's colours."""
 
 SHEET = """
 QMainWindow, QWidget#ground { background: #04060d; }

@@ -1,4 +1,4 @@
-"""The 3D view: the scene on a canvas, drawn once a frame, and the pointer over it."""
+"""The 3D view: a canvas that is redrawn every frame, and its mouse handling."""
 
 from collections.abc import Callable
 from typing import Any
@@ -14,20 +14,20 @@ from controlroom.window.scene.eye import Eye
 from controlroom.window.scene.model import Buffers
 
 CLICK_PX = 4
-"""A pointer that moved less than this between press and release has clicked."""
+"""Maximum pointer movement between press and release that still counts as a click."""
 
 MakeFrame = Callable[[int, int], Eye]
-"""Writes the next frame into the buffers, for a picture of that size, and says by which eye."""
+"""Callback that writes the next frame into the buffers for a view size, and returns the camera."""
 
 
 class SceneView(QWidget):
-    """The scene in a widget; knows nothing of what it shows.
+    """Widget that displays the scene buffers without knowing what they contain.
 
     Args:
-        parent: the widget it fills.
-        buffers: the memory that frames are written into.
-        make_frame: called once for every frame, in the GUI's thread.
-        drawing: how it is drawn.
+        parent: The widget that the view fills.
+        buffers: The arrays into which frames are written.
+        make_frame: Called once per frame, in the GUI thread.
+        drawing: The render settings.
     """
 
     clicked = Signal(QPointF)
@@ -54,28 +54,28 @@ class SceneView(QWidget):
         self.setMouseTracking(True)
         self.setFocusPolicy(Qt.FocusPolicy.NoFocus)
 
-    # --- the loop -----------------------------------------------------------------------------------
+    # --- render loop ------------------------------------------------------------------------------
 
     @property
     def frames(self) -> int:
-        """Frames that have been shown."""
+        """Number of frames shown so far."""
         return self.pacer.frames
 
     @property
     def renderer(self) -> Any:  # noqa: ANN401 -- VTK's stubs know its events by number only
-        """What VTK draws the scene with."""
+        """The VTK renderer of the scene."""
         return self.canvas.renderer
 
     def start(self) -> None:
-        """Begin to draw."""
+        """Start drawing frames."""
         self.pacer.start()
 
     def stop(self) -> None:
-        """Draw no more."""
+        """Stop drawing frames."""
         self.pacer.stop()
 
     def give_back(self) -> None:
-        """Draw no more, ever, and leave nothing behind."""
+        """Stop drawing permanently and release all rendering resources."""
         self.stop()
         self.canvas.give_back()
 
@@ -85,19 +85,19 @@ class SceneView(QWidget):
         self.drawn.emit()
 
     def resizeEvent(self, event: QResizeEvent) -> None:
-        """The canvas fills it."""
+        """Resize the canvas to fill the view."""
         super().resizeEvent(event)
         self._widget.setGeometry(self.rect())
 
-    # --- the pointer --------------------------------------------------------------------------------
+    # --- mouse input ------------------------------------------------------------------------------
 
     def mousePressEvent(self, ev: QMouseEvent) -> None:
-        """A drag or a click begins."""
+        """Record the start of a drag or a click."""
         self._pressed = self._dragged = ev.position()
         ev.accept()
 
     def mouseMoveEvent(self, ev: QMouseEvent) -> None:
-        """Turn with the left button, pan with another one or with shift."""
+        """Orbit on a left-button drag, and pan on a drag with Shift or another button."""
         at = ev.position()
         if self._dragged is None:
             self.hovered.emit(at)
@@ -112,7 +112,7 @@ class SceneView(QWidget):
             self.turned.emit(moved.x(), moved.y())
 
     def mouseReleaseEvent(self, ev: QMouseEvent) -> None:
-        """A click, if the pointer has stayed."""
+        """Emit ``clicked`` if the pointer has barely moved since the press."""
         pressed, self._pressed, self._dragged = self._pressed, None, None
         if pressed is None or ev.button() != Qt.MouseButton.LeftButton:
             return
@@ -120,10 +120,10 @@ class SceneView(QWidget):
             self.clicked.emit(ev.position())
 
     def mouseDoubleClickEvent(self, ev: QMouseEvent) -> None:
-        """Visit what is there."""
+        """Emit ``visited``, which moves the camera to the object under the pointer."""
         self.visited.emit(ev.position())
 
     def wheelEvent(self, ev: QWheelEvent) -> None:
-        """Nearer, farther."""
+        """Zoom in or out."""
         self.zoomed.emit(ev.angleDelta().y() / 120)
         ev.accept()

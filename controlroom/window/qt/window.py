@@ -1,4 +1,4 @@
-"""The window: puts view, labels, panels and keys together, and lets them go again."""
+"""The main window, which combines the 3D view, the labels, the panels and the key bindings."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -38,15 +38,15 @@ STEP_RAD_PX = 40
 
 
 class ControlRoomWindow(QMainWindow):
-    """One window on one engine, or on one recording.
+    """The main window for one engine or one recording.
 
     Args:
-        session: what is shown.
-        place: where orders are signed for.
-        feed: brings what a live engine says; none for a recording.
-        keys: the viewer's own keys, by what they do.
-        drawing: how the scene is drawn.
-        zone: time zone of the clock; the machine's own without it.
+        session: The data to display.
+        place: The engine for which commands are signed.
+        feed: The connection to a live engine, or None for a recording.
+        keys: The user's custom keys, by action.
+        drawing: The render settings.
+        zone: Time zone of displayed times. Defaults to local time.
     """
 
     def __init__(
@@ -107,10 +107,10 @@ class ControlRoomWindow(QMainWindow):
         self.search.textChanged.connect(self.session.find)
         self.search.returnPressed.connect(self._visit_first)
 
-    # --- living and dying ---------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Show the window and begin to draw."""
+        """Start the feed, show the window and start drawing."""
         if self._feed is not None:
             self._feed.start()
         self.show()
@@ -119,7 +119,7 @@ class ControlRoomWindow(QMainWindow):
         self.refresh()
 
     def closeEvent(self, event: QCloseEvent) -> None:
-        """Stop the thread, then the timers, then the drawing; nothing is left."""
+        """Stop the feed thread, then the timers, and release the rendering resources."""
         if not self._closed:
             self._closed = True
             if self._feed is not None:
@@ -129,10 +129,10 @@ class ControlRoomWindow(QMainWindow):
 
     @property
     def is_closed(self) -> bool:
-        """Whether it has been taken down."""
+        """Whether the window has been closed."""
         return self._closed
 
-    # --- every frame --------------------------------------------------------------------------------
+    # --- per-frame work ---------------------------------------------------------------------------
 
     def _make_frame(self, width: int, height: int) -> Eye:
         now_s = self._clock_s()
@@ -148,14 +148,14 @@ class ControlRoomWindow(QMainWindow):
         return eye
 
     def refresh(self) -> None:
-        """Let everything that is written say what holds now."""
+        """Refresh all panels and show pending messages."""
         frame = self.session.last_frame
         if frame is not None and not self._closed:
             self._hear()
             self.panels.refresh(frame, self._clock_s())
 
     def _hear(self) -> None:
-        """Tell the viewer what the engine answered, and what the link has to say."""
+        """Show pending command replies, drill results and connection errors as toasts."""
         for reply in self.session.store.replies():
             self.commanding.tell(reply)
         for said in self.session.store.news():
@@ -166,12 +166,12 @@ class ControlRoomWindow(QMainWindow):
             self._feed.failure = ""
 
     def resizeEvent(self, event: QResizeEvent) -> None:
-        """Everything fills the window."""
+        """Lay out the contents for the new window size."""
         super().resizeEvent(event)
         self._lay_out()
 
     def _lay_out(self) -> None:
-        """The scene fills what drawer and transport bar leave free."""
+        """Give the scene the area that the drawer and the transport bar leave free."""
         free = self.panels.lay_out()
         self.view.setGeometry(free)
         self.labels.setGeometry(free)
@@ -190,7 +190,7 @@ class ControlRoomWindow(QMainWindow):
         return found
 
     def do(self, action: str) -> None:
-        """Do what a key or a button is there for; ``actions.ACTIONS`` names them."""
+        """Run the action of a key or button. ``actions.ACTIONS`` lists the action IDs."""
         name = action.replace("-", "_")
         deed: Callable[[], None] | None = getattr(self, f"_do_{name}", None)
         if deed is None:
@@ -200,7 +200,7 @@ class ControlRoomWindow(QMainWindow):
         self.refresh()
 
     def _over(self, box: Box) -> None:
-        """A box takes the keys until it closes."""
+        """Make ``box`` the active dialog, and disable the shortcuts until it closes."""
         if self.box is not None:
             self.box.leave()
         self.box = box
@@ -216,7 +216,7 @@ class ControlRoomWindow(QMainWindow):
             shortcut.setEnabled(True)
         self.setFocus()
 
-    # --- time ---------------------------------------------------------------------------------------
+    # --- playback ---------------------------------------------------------------------------------
 
     def _do_pause(self) -> None:
         self.session.transport.toggle(self._clock_s())
@@ -252,7 +252,7 @@ class ControlRoomWindow(QMainWindow):
         transport.skip_quiet = not transport.skip_quiet
         self._say(f"quiet stretches are {'skipped' if transport.skip_quiet else 'played'}", True)
 
-    # --- looking ------------------------------------------------------------------------------------
+    # --- camera and selection ---------------------------------------------------------------------
 
     def _do_overview(self) -> None:
         self.session.choose("")
@@ -319,7 +319,7 @@ class ControlRoomWindow(QMainWindow):
     def _do_turn_down(self) -> None:
         self.session.orbit.turn(0, -STEP_RAD_PX, self._clock_s())
 
-    # --- the pointer --------------------------------------------------------------------------------
+    # --- mouse input ------------------------------------------------------------------------------
 
     def _under(self, at: QPointF) -> Picked | None:
         frame = self.session.last_frame
@@ -347,7 +347,7 @@ class ControlRoomWindow(QMainWindow):
         if self.view.cursor().shape() != shape:
             self.view.setCursor(shape)
 
-    # --- the screen ---------------------------------------------------------------------------------
+    # --- panels and display options ---------------------------------------------------------------
 
     def _open_drawer(self, *, wanted: bool) -> None:
         self.panels.open_drawer(self.panels.drawer if wanted else None)
@@ -371,7 +371,7 @@ class ControlRoomWindow(QMainWindow):
         self.present(on=not self.panels.presenting)
 
     def present(self, *, on: bool) -> None:
-        """Let the incident tell itself, or go back to work."""
+        """Turn presentation mode on or off."""
         self.panels.presenting = on
         if on:
             self._open_drawer(wanted=False)

@@ -1,5 +1,5 @@
-"""The scene of the 3D window: numbers in numpy alone, and the VTK objects that show them.
+"""The scene of the 3D window: geometry computed with numpy, and the VTK objects that display it.
 
 ``model.Scene`` turns states and trace messages into a ``Frame`` of buffers, as a pure function of
-render time; ``build.Stage`` puts such a frame on any ``vtkRenderer``.
+the render time. ``build.Stage`` displays such a frame on any ``vtkRenderer``.
 """

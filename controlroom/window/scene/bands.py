@@ -1,4 +1,4 @@
-"""Rings, gauges and crowns: arcs that are gathered and drawn in one go (pure)."""
+"""Batched drawing of the arcs that make up rings, gauges and crowns. No I/O."""
 
 from itertools import pairwise
 
@@ -10,15 +10,15 @@ from controlroom.window.scene.palette import Colour
 TURN = 2 * np.pi
 TOP = np.pi / 2
 GAP = 0.07
-"""Between two segments of a gauge, as a share of one."""
+"""Gap between two segments of a gauge, as a fraction of one segment."""
 _COLUMNS = 12
 Table = Floats
-"""Arcs that were kept, one a row."""
+"""A cached array of arcs, one per row."""
 _Row = tuple[float, float, float, float, float, float, float, int, int, int, float, bool]
 
 
 class Bands:
-    """Arcs of one frame."""
+    """Collector for the arcs of one frame."""
 
     def __init__(self) -> None:
         self._rows: list[_Row] = []
@@ -34,7 +34,7 @@ class Bands:
         *,
         facing: bool,
     ) -> None:
-        """One arc between two radii and two angles."""
+        """Add an arc between two radii and two angles."""
         if opacity <= 0.003:
             return
         x, y, z = centre.tolist()
@@ -51,7 +51,7 @@ class Bands:
         dashes: int = 0,
         turn: float = 0.0,
     ) -> None:
-        """A whole ring, or one of dashes."""
+        """Add a full ring, solid or dashed."""
         if not dashes:
             for part in range(4):
                 span = (turn + part * TURN / 4, turn + (part + 1) * TURN / 4)
@@ -73,16 +73,16 @@ class Bands:
         ink: Colour,
         opacity: float = 1.0,
     ) -> None:
-        """Segments that fill clockwise from the top, and a notch where the mark is.
+        """Add a circular gauge whose segments fill clockwise from the top, with a threshold notch.
 
         Args:
-            centre: of the gauge.
-            radius: inner and outer.
-            of: segments of the whole.
-            parts: how many segments of which colour and opacity, in order.
-            mark: after how many segments the notch stands; 0 for none.
-            ink: the notch's colour.
-            opacity: of all of it.
+            centre: The gauge's centre.
+            radius: The inner and outer radius.
+            of: Total number of segments.
+            parts: The number, colour and opacity of each run of segments, in order.
+            mark: Number of segments before the notch, or 0 for no notch.
+            ink: The notch's colour.
+            opacity: Opacity of the whole gauge.
         """
         if of <= 0:
             return
@@ -115,24 +115,24 @@ class Bands:
         self, centre: Floats, radius: tuple[float, float], span: tuple[float, float],
         colour: Colour, opacity: float,
     ) -> None:  # fmt: skip
-        """An arc of any length, in pieces that stay round."""
+        """Add an arc of any length, split into pieces short enough to look round."""
         pieces = max(1, round(abs(span[1] - span[0]) / (TURN / 6)))
         ends = np.linspace(span[0], span[1], pieces + 1)
         for begin, end in pairwise(ends.tolist()):
             self.arc(centre, radius, (begin, end), colour, opacity, facing=True)
 
     def keep(self) -> Table:
-        """What was gathered, to be added to other frames; and forget it here."""
+        """Return the collected arcs as a table for reuse in later frames, and clear them."""
         table = np.array(self._rows, np.float32).reshape(-1, _COLUMNS)
         self._rows.clear()
         return table
 
     def add(self, table: Table) -> None:
-        """Add what another frame kept."""
+        """Add arcs that ``keep`` returned in an earlier frame."""
         self._kept.append(table)
 
     def draw(self, ribbons: Ribbons, right: Floats, up: Floats) -> None:
-        """Write all that was gathered, and forget it."""
+        """Write all collected arcs to ``ribbons``, and clear them."""
         table = np.concatenate([*self._kept, self.keep()])
         self._kept.clear()
         if not len(table):

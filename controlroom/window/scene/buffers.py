@@ -1,7 +1,7 @@
-"""What one frame draws, as arrays that are allocated once and rewritten in place (pure).
+"""Geometry buffers for one frame: arrays that are allocated once and rewritten in place. No I/O.
 
-A renderer may point at the memory: the arrays never move, a frame only changes their first
-``count`` rows and blanks what the frame before had used beyond them.
+A renderer can reference their memory directly, because the arrays never move. Each frame overwrites
+the first ``count`` rows and clears any further rows that the previous frame used.
 """
 
 from typing import Any, NamedTuple
@@ -14,20 +14,20 @@ Bytes = NDArray[np.uint8]
 Numbers = NDArray[np.int64]
 Mask = NDArray[np.bool_]
 Column = NDArray[Any]
-"""Of a table whose columns differ in type."""
+"""One column of a table whose columns have different dtypes."""
 
 
 class Points:
-    """Splats or glyphs: a place, a colour and a size each, and what a glyph needs besides."""
+    """Buffer of splats or glyphs, each with a position, colour, size, shape and direction."""
 
     def __init__(self, capacity: int) -> None:
-        """Room for ``capacity`` points, all of them unseen."""
+        """Allocate ``capacity`` points, all invisible."""
         self.capacity = capacity
         self.count = 0
         self.dropped = 0
-        """Points of this frame for which there was no room."""
+        """Number of points in this frame that exceeded the capacity."""
         self.version = 0
-        """Rises with every change, so that nobody reads again what has not changed."""
+        """Counter that increases with every change, so that readers can skip unchanged buffers."""
         self.places: Floats = np.zeros((capacity, 3), np.float32)
         self.colours: Bytes = np.zeros((capacity, 4), np.uint8)
         """Red, green, blue, opacity."""
@@ -37,7 +37,7 @@ class Points:
         self._last = 0
 
     def begin(self) -> None:
-        """Begin a frame, or, of what seldom changes, begin anew."""
+        """Start refilling the buffer from its first row."""
         self._last, self.count, self.dropped = self.count, 0, 0
 
     def put(
@@ -48,7 +48,7 @@ class Points:
         shapes: Bytes | int = 0,
         directions: Floats | tuple[float, float, float] = (1.0, 0.0, 0.0),
     ) -> None:
-        """Add rows; those beyond the capacity are left out and counted."""
+        """Append points. Points beyond the capacity are dropped and counted."""
         room = self.capacity - self.count
         wanted = len(places)
         if wanted > room:
@@ -66,7 +66,7 @@ class Points:
         self.count += len(places)
 
     def end(self) -> None:
-        """End a frame: what the last one had and this one has not is unseen."""
+        """Finish the frame, and hide the rows left over from the previous one."""
         self.version += bool(self.count or self._last)
         rest = slice(self.count, max(self._last, self.count))
         self.colours[rest] = 0
@@ -74,7 +74,7 @@ class Points:
 
 
 class Arcs(NamedTuple):
-    """Parts of rings, one a row; an angle is in radians, counter-clockwise from ``right``."""
+    """Ring segments, one per row. Angles are in radians, counter-clockwise from ``right``."""
 
     centres: Floats
     inner: Floats
@@ -83,16 +83,16 @@ class Arcs(NamedTuple):
     end: Floats
     colours: Bytes
     facing: Mask
-    """Whether it faces the eye; others lie flat."""
+    """Whether each arc faces the camera. The other arcs are horizontal."""
 
 
 class Ribbons:
-    """Flat bands, each cut into ``PARTS`` quadrilaterals of four corners of their own."""
+    """Buffer of flat bands, each divided into ``PARTS`` quads and with its own vertices."""
 
     PARTS = 12
 
     def __init__(self, capacity: int) -> None:
-        """Room for ``capacity`` bands."""
+        """Allocate ``capacity`` bands."""
         self.capacity = capacity
         self.count = 0
         self.dropped = 0
@@ -105,17 +105,17 @@ class Ribbons:
         self._last = 0
 
     def quads(self) -> Numbers:
-        """Corner numbers of every quadrilateral, ``(capacity * PARTS, 4)``; they never change."""
+        """Return the fixed vertex indexes of all quads, with shape ``(capacity * PARTS, 4)``."""
         first = np.arange(self.capacity, dtype=np.int64)[:, None] * ((self.PARTS + 1) * 2)
         low = first + np.arange(self.PARTS, dtype=np.int64) * 2
         return np.stack([low, low + 1, low + 3, low + 2], axis=-1).reshape(-1, 4)
 
     def begin(self) -> None:
-        """Begin a frame, or, of what seldom changes, begin anew."""
+        """Start refilling the buffer from its first row."""
         self._last, self.count, self.dropped = self.count, 0, 0
 
     def put(self, arcs: Arcs, right: Floats, up: Floats) -> None:
-        """Add arcs; ``right`` and ``up`` span the plane of those that face the eye."""
+        """Append arcs. ``right`` and ``up`` span the plane of the arcs that face the camera."""
         room = self.capacity - self.count
         if len(arcs.inner) > room:
             self.dropped += len(arcs.inner) - room
@@ -144,19 +144,19 @@ class Ribbons:
         self.count += wanted
 
     def end(self) -> None:
-        """End a frame."""
+        """Finish the frame, and hide the bands left over from the previous one."""
         self.version += bool(self.count or self._last)
         each = (self.PARTS + 1) * 2
         self.colours[self.count * each : max(self._last, self.count) * each] = 0
 
 
 class Lines:
-    """Curves of ``POINTS`` points each."""
+    """Buffer of curves with ``POINTS`` points each."""
 
     POINTS = 24
 
     def __init__(self, capacity: int) -> None:
-        """Room for ``capacity`` curves."""
+        """Allocate ``capacity`` curves."""
         self.capacity = capacity
         self.count = 0
         self.dropped = 0
@@ -166,11 +166,11 @@ class Lines:
         self._last = 0
 
     def cells(self) -> Numbers:
-        """Point numbers of every curve, ``(capacity, POINTS)``; they never change."""
+        """Return the fixed point indexes of all curves, with shape ``(capacity, POINTS)``."""
         return np.arange(self.capacity * self.POINTS, dtype=np.int64).reshape(-1, self.POINTS)
 
     def begin(self) -> None:
-        """Begin a frame, or, of what seldom changes, begin anew."""
+        """Start refilling the buffer from its first row."""
         self._last, self.count, self.dropped = self.count, 0, 0
 
     def put(self, curves: Floats, colours: Bytes) -> None:
@@ -186,18 +186,18 @@ class Lines:
         self.count += len(curves)
 
     def end(self) -> None:
-        """End a frame."""
+        """Finish the frame, and hide the curves left over from the previous one."""
         self.version += bool(self.count or self._last)
         self.colours[self.count * self.POINTS : max(self._last, self.count) * self.POINTS] = 0
 
 
 def rgba(colour: tuple[int, int, int], opacity: float) -> Bytes:
-    """One colour with an opacity from 0 to 1, as a row of ``Points.colours``."""
+    """Combine a colour and an opacity from 0 to 1 into one row for ``Points.colours``."""
     return np.array([*colour, round(255 * min(1.0, max(0.0, opacity)))], np.uint8)
 
 
 def shaded(colours: Bytes, opacities: Floats) -> Bytes:
-    """``colours`` ``(m, 3)`` with an opacity from 0 to 1 each, as ``(m, 4)``."""
+    """Combine ``(m, 3)`` colours and opacities from 0 to 1 into an ``(m, 4)`` RGBA array."""
     out = np.empty((len(colours), 4), np.uint8)
     out[:, :3] = colours
     out[:, 3] = np.clip(opacities, 0.0, 1.0) * 255.0
@@ -205,7 +205,7 @@ def shaded(colours: Bytes, opacities: Floats) -> Bytes:
 
 
 def lifted(place: Floats, by: float) -> Floats:
-    """A place ``by`` units above ``place``, as one row ``(1, 3)``."""
+    """Return the point ``by`` units above ``place``, as an array of shape ``(1, 3)``."""
     out = np.array(place, np.float32).reshape(1, 3)
     out[0, 2] += by
     return out

@@ -1,7 +1,8 @@
-"""The scene on a ``vtkRenderer``: a dozen actors over the model's own memory.
+"""The VTK actors, about a dozen, that display the scene on a ``vtkRenderer``.
 
-Nothing is allocated after the start and nothing is copied in Python: VTK points at the buffers'
-arrays, in tiers, so that a quiet scene does not pay for the room that a busy one needs.
+Nothing is allocated after startup, and nothing is copied in Python, because VTK references the
+buffers' arrays directly. Each buffer has views of several sizes (tiers), so that a quiet scene does
+not pay for the capacity that a busy one needs.
 """
 
 import math
@@ -37,19 +38,22 @@ float left = 1.0 - dot(offsetVCVSOutput.xy, offsetVCVSOutput.xy) / 6.0;
 if (left <= 0.0) { discard; }
 opacity = opacity * left * left * left;
 """
-"""A splat fades as (1 - d²/6)³: nearly a Gaussian, without its far rim, which nobody sees and a
-processor pays for: a third less of it to fill."""
+"""Shader that fades a splat by (1 - d²/6)³.
+
+This approximates a Gaussian without its invisible outer rim, so a software renderer fills a third
+fewer pixels.
+"""
 _TIERS = 2
-"""Each tier has twice the room of the one before."""
+"""Ratio between the capacities of consecutive tiers."""
 
 
 class Tiers:
-    """Data sets over one buffer's memory, each with room for more; the mapper gets the smallest that fits."""
+    """VTK data sets of increasing size over one buffer. The mapper gets the smallest one that fits."""
 
     def __init__(
         self, mapper: vtkMapper, sizes: Sequence[int], make: Callable[[int], vtkPolyData]
     ) -> None:
-        """Make a data set of each size."""
+        """Create one data set for each of the ``sizes``."""
         self._mapper = mapper
         self._sizes = sizes
         self._sets = [make(size) for size in sizes]
@@ -57,7 +61,7 @@ class Tiers:
         self._version = -1
 
     def refresh(self, count: int, version: int) -> None:
-        """The memory is at ``version``, ``count`` of its rows are in use."""
+        """Select the tier that holds ``count`` rows and mark it as modified, if ``version`` is new."""
         if version == self._version:
             return
         self._version = version
@@ -74,12 +78,12 @@ class Tiers:
 
 
 class Stage:
-    """The actors that show a ``Scene`` on a renderer.
+    """The VTK actors that display a ``Scene`` on a renderer.
 
     Args:
-        renderer: of a window or off screen.
-        buffers: the memory of the scene that is shown.
-        plain: without what costs a processor most and tells nothing.
+        renderer: A window's renderer or an off-screen renderer.
+        buffers: The geometry buffers of the scene.
+        plain: Whether to omit decorative effects that are expensive in software rendering.
     """
 
     def __init__(self, renderer: vtkRenderer, buffers: Buffers, *, plain: bool = False) -> None:
@@ -101,31 +105,32 @@ class Stage:
 
     @property
     def actors(self) -> int:
-        """How many there are."""
+        """The number of actors."""
         return len(self._actors)
 
     def refresh(self) -> None:
-        """The buffers hold a new frame."""
+        """Notify VTK that the buffers hold a new frame."""
         for tiers, buffer in self._tiers:
             tiers.refresh(buffer.count, buffer.version)
 
     def close(self) -> None:
-        """Take everything off the renderer again."""
+        """Remove all actors and lights from the renderer."""
         for actor in self._actors:
             self._renderer.RemoveActor(actor)
         self._renderer.RemoveAllLights()
         self._actors.clear()
         self._tiers.clear()
 
-    # --- what stands around ---------------------------------------------------------------------
+    # --- background and lights --------------------------------------------------------------------
 
     def _backdrop(self, *, gradient: bool) -> None:
         renderer = self._renderer
         renderer.SetBackground(*_share(FLOOR))
         renderer.SetBackground2(*_share(SKY))
         renderer.SetGradientBackground(gradient)
-        # What is translucent here lies in its own plane or adds up: sorting it by weights (VTK's
-        # default) costs a software renderer two more passes over the whole picture, a quarter of all.
+        # Translucent objects here are either in their own plane or blended additively, so they need
+        # no order-independent transparency (VTK's default). It would cost a software renderer two
+        # more full-screen passes, a quarter of the total time.
         renderer.UseOITOff()
         renderer.RemoveAllLights()
         for place, colour, strength in (
@@ -186,7 +191,8 @@ class Stage:
         mapper.SetBoundScale(math.sqrt(6.0))
         mapper.SetSplatShaderCode(_SPLAT)
         _coloured(mapper)
-        # Emissive splats add up in any order: they are drawn with the opaque things, after them.
+        # Emissive splats blend additively in any order, so they are drawn at the end of the opaque
+        # pass.
         self._add(mapper, translucent=False)
         self._follow(mapper, points, points.capacity, partial(_points, points))
 
@@ -216,7 +222,7 @@ class Stage:
 
 
 def _coloured(mapper: Any) -> None:  # noqa: ANN401 -- VTK's mappers have no common type for this
-    """Take colours as they are from the data set's scalars."""
+    """Configure ``mapper`` to use the data set's scalars directly as colours."""
     mapper.SetColorModeToDirectScalars()
     mapper.SetScalarModeToUsePointData()
     mapper.ScalarVisibilityOn()
@@ -272,7 +278,7 @@ def _quads(buffer: Ribbons, count: int) -> vtkPolyData:
 
 
 def _flat(mesh: ground_plane.Mesh) -> vtkMapper:
-    """A mesh that never changes."""
+    """Return a mapper for a static mesh."""
     data = vtkPolyData()
     points = vtkPoints()
     points.SetData(numpy_to_vtk(mesh.places, deep=1))
@@ -295,7 +301,7 @@ def _share(colour: Colour) -> tuple[float, float, float]:
 
 
 def point_camera(renderer: vtkRenderer, eye: Eye) -> None:
-    """Let the renderer look as ``eye`` does."""
+    """Set the renderer's camera to the position and target of ``eye``."""
     camera = renderer.GetActiveCamera()
     camera.SetPosition(*eye.place)
     camera.SetFocalPoint(*eye.goal)
@@ -305,6 +311,6 @@ def point_camera(renderer: vtkRenderer, eye: Eye) -> None:
 
 
 def eye_of(renderer: vtkRenderer, width: int, height: int) -> Eye:
-    """The eye that sees what the renderer's camera sees."""
+    """Return the ``Eye`` that matches the renderer's current camera."""
     camera = renderer.GetActiveCamera()
     return look(camera.GetPosition(), camera.GetFocalPoint(), width, height)

@@ -1,4 +1,8 @@
-"""Messages in flight: a head of its kind's shape, a tail that says whence, a flash or a fall (pure)."""
+"""Animation of consensus messages as comets that fly from sender to receiver. No I/O.
+
+The head's shape shows the message kind, and the tail shows where it came from. An accepted message
+ends in a flash, and a rejected or missing one falls.
+"""
 
 from typing import NamedTuple
 
@@ -9,28 +13,28 @@ from controlroom.window.scene.messages import FALLS_S, Fate, Rows, opacity
 from controlroom.window.scene.palette import BAD, DIM, KIND_LOOKS, KIND_NAMES, TWIN, WARN
 
 MAX_HEADS = 1_200
-"""Heads with a body; beyond, a comet is a splat."""
+"""Maximum number of comets with a 3D head. With more, each comet is drawn as a single splat."""
 TAILS = ((120, 14), (400, 8), (MAX_HEADS, 3), (1 << 30, 1))
-"""Up to so many comets, so many splats each: with thousands of them the tails would be fog."""
+"""Pairs of (maximum comet count, splats per comet). Thousands of full tails would blur into fog."""
 MAX_SPLATS = 8_192
 TAIL = 0.2
-"""Length of a tail, as a share of the way."""
+"""Length of a tail, as a fraction of the flight path."""
 BOUNCE = 0.86
-"""Where on its way a refused message is thrown back."""
+"""Fraction of the flight path at which a rejected message bounces off."""
 LOST = 0.52
-"""Where on its way a message that is missing falls."""
+"""Fraction of the flight path at which a missing message falls."""
 LATE_MS = 250.0
-"""A message that took longer is late: it wears a ring of light, and its time as a label."""
+"""Latency from which a message counts as late, and gets a glow and a label with its latency."""
 STILL_AT = 0.62
-"""Where a comet stands while motion is reduced."""
+"""Fraction of the flight path at which a comet is held in reduced-motion mode."""
 FLASH = 0.34
 CROWD = 60
-"""Comets that shine at full strength."""
+"""Number of simultaneous comets up to which they are drawn at full brightness."""
 FAINTEST = 0.16
 CROSS = 6
-"""The head of a message that was refused."""
+"""Index of the head shape of a rejected message."""
 SECOND_TALE = 3
-"""The head of what a liar tells the others: a cube, whatever it tells the first."""
+"""Index of the head shape (a cube) of the second of two conflicting messages from one agent."""
 
 _COLOURS: Bytes = np.array([look.colour for look in KIND_LOOKS], np.uint8)
 _SHAPES: Bytes = np.array([look.shape for look in KIND_LOOKS], np.uint8)
@@ -46,23 +50,26 @@ _SIZES = {
 _HEADS: Floats = np.array([_SIZES.get(name, 0.06) for name in KIND_NAMES], np.float32)
 _BENDS = {"prepare": 0.075, "commit": -0.075, "view-change": 0.11, "pre-prepare": 0.0}
 _LANES: Floats = np.array([_BENDS.get(name, 0.03) for name in KIND_NAMES], np.float32)
-"""How far to the side a kind's way is bent, in lengths of it: phases do not run into each other."""
+"""Sideways bend of the path by message kind, as a fraction of its length, to separate the phases."""
 _TWIN_LANES: Floats = np.array([0.0, 0.17, -0.17], np.float32)
-"""The two tales of a liar leave to either side."""
+"""Extra sideways bend that sends a Byzantine agent's two conflicting messages to opposite sides."""
 _REACH: Floats = np.array([1.0, BOUNCE, LOST], np.float32)
-"""How far messages come, by their fate."""
+"""Fraction of the flight path that a message travels, indexed by ``Fate``."""
 _STATUS = KIND_NAMES.index("status")
 
 
 class Ways(NamedTuple):
-    """Quadratic curves from senders to receivers, ``(m, 3)`` each."""
+    """Quadratic Bézier curves from senders to receivers. Each field has shape ``(m, 3)``."""
 
     start: Floats
     middle: Floats
     stop: Floats
 
     def at(self, u: Floats) -> Floats:
-        """Places at shares ``u`` of the ways: ``(m,)`` gives ``(m, 3)``, ``(m, k)`` ``(m, k, 3)``."""
+        """Return the points at the fractions ``u`` along the curves.
+
+        A ``u`` of shape ``(m,)`` gives ``(m, 3)``, and one of shape ``(m, k)`` gives ``(m, k, 3)``.
+        """
         u = u.astype(np.float32)[..., None]
         v = 1.0 - u
         start, middle, stop = self
@@ -73,7 +80,7 @@ class Ways(NamedTuple):
 
 
 def ways(rows: Rows, at: Floats) -> Ways:
-    """The ways of all rows between agents who are at ``at``."""
+    """Return the flight paths of the messages ``rows``, given the agents' positions ``at``."""
     start, stop = at[rows.sender], at[rows.receiver]
     way = stop - start
     length = np.sqrt(np.einsum("ij,ij->i", way, way))
@@ -96,17 +103,17 @@ def draw(
     scale: float = 1.0,
     dim: Floats | None = None,
 ) -> Floats:
-    """Draw the rows under way at ``t_s`` and return where their heads are, ``(m, 3)``.
+    """Draw the messages in flight at ``t_s`` and return their head positions, shape ``(m, 3)``.
 
     Args:
-        rows: from ``Messages.under_way``.
-        at: where every agent is, ``(n, 3)``.
-        t_s: render time.
-        splats: tails, halos and flashes.
-        heads: bodies.
-        still: reduced motion: a comet stands on its way and only appears and fades.
-        scale: of all sizes; many agents are drawn small.
-        dim: for each row, 1 to show it whole, less to hold it back.
+        rows: The result of ``Messages.under_way``.
+        at: The agents' positions, shape ``(n, 3)``.
+        t_s: The render time.
+        splats: Output buffer for tails, halos and flashes.
+        heads: Output buffer for the 3D heads.
+        still: Reduced motion. Comets appear and fade at a fixed point of their path.
+        scale: Factor for all sizes, because a large swarm is drawn smaller.
+        dim: Opacity factor of each row: 1 for full visibility, less to dim it.
     """
     count = len(rows.number)
     if not count:
@@ -122,7 +129,7 @@ def draw(
         place[:, 2] -= np.where(refused, 2.4 * after * after, 0.0)
     sizes = np.float32(scale) * _HEADS[rows.kind]
     length = next(k for most, k in TAILS if count <= most)
-    # Light adds up: in a burst each one is dimmed, or together they burn to white.
+    # Blending is additive, so dim each comet in a burst to avoid saturating to white.
     crowd = min(1.0, max(FAINTEST, (CROWD / count) ** 0.6))
     _tails(rows, path, u, place, seen * crowd, colours, sizes, splats, length, still=still)
     arrived = (t_s >= rows.arrive_s) & ~refused
@@ -135,11 +142,11 @@ def draw(
 
 
 def _way(rows: Rows, t_s: float, *, still: bool) -> Floats:
-    """How much of its way each message has gone."""
+    """Return the fraction of its flight path that each message has travelled."""
     if still:
         return np.minimum(STILL_AT, _REACH[rows.fate])
     u = np.clip((t_s - rows.leave_s) / (rows.arrive_s - rows.leave_s), 0.0, 1.0)
-    # Quick to leave and slow to land: eyes follow that better than a constant pace.
+    # Ease out, because that is easier to follow than a constant speed.
     eased = u * (1.4 - 0.4 * u)
     return eased * _REACH[rows.fate]
 
@@ -175,7 +182,7 @@ def _tails(
     rows: Rows, path: Ways, u: Floats, place: Floats, seen: Floats, colours: Bytes, sizes: Floats,
     splats: Points, length: int, *, still: bool,
 ) -> None:  # fmt: skip
-    """A tail of splats behind each head, the first one its halo."""
+    """Draw a halo around each head and a tail of splats behind it."""
     quiet = np.where(rows.kind == _STATUS, 0.45, 1.0) * seen
     if length == 1:
         splats.put(place, shaded(colours, 1.6 * quiet), sizes * np.float32(0.8))
@@ -191,7 +198,7 @@ def _tails(
 
 
 def _late(rows: Rows, arrived: Mask, place: Floats, sizes: Floats, splats: Points) -> None:
-    """What takes long glows in a colour of its own, beside its label."""
+    """Draw a warning glow around late messages."""
     chosen = np.flatnonzero((rows.flight_ms >= LATE_MS) & ~arrived & (rows.fate == Fate.TAKEN))
     if len(chosen):
         hue = np.tile(np.array(WARN, np.uint8), (len(chosen), 1))
@@ -202,7 +209,7 @@ def _flashes(
     rows: Rows, at: Floats, arrived: Mask, seen: Floats, colours: Bytes, splats: Points,
     scale: float,
 ) -> None:  # fmt: skip
-    """Where a message was taken, its receiver lights up in the message's colour."""
+    """Flash the receiver of each accepted message in the message's colour."""
     chosen = np.flatnonzero(arrived & (rows.kind != _STATUS))
     if len(chosen):
         left = seen[chosen]

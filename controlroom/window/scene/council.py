@@ -1,7 +1,7 @@
-"""Where the agents sit: a ring that turns with the view, tiers when there are many (pure).
+"""Layout of the agents: a ring that rotates on a view change, with tiers for large swarms. No I/O.
 
-The primary always sits at the head of the ring, farthest from the eye, so a view change is seen as
-the ring turning. Agents of a role sit together. Who is convicted stands outside.
+The primary is always at the back of the ring, farthest from the camera, so a view change appears as
+a rotation. Agents with the same role are adjacent. Quarantined agents are moved outside the ring.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,16 +13,16 @@ from controlroom.window.scene.buffers import Bytes, Floats, Numbers
 from controlroom.window.scene.palette import ROLES, STRANGER
 
 HEIGHT = 3.5
-"""Of the council above the middle of the scene."""
+"""Height of the ring of agents above the centre of the scene."""
 RADIUS = 4.7
 OUTSIDE = 1.22
-"""Where a convicted agent stands, in radii of its seat."""
+"""Distance of a quarantined agent from the centre, as a multiple of its seat's radius."""
 RAISED = 1.1
-"""How much higher it stands."""
+"""Height of a quarantined agent above its seat."""
 ONE_BY_ONE = 16
-"""Most agents that have a gauge each; more share one per role."""
+"""Maximum number of agents that each get their own gauge. Larger swarms are summarized by role."""
 TIER = 24
-"""Agents of one role in one tier of the amphitheatre."""
+"""Maximum number of agents of one role in one tier of the ring."""
 TIER_STEP = 0.82
 TIER_RISE = 0.42
 _ROLE_ORDER = tuple(ROLES)
@@ -30,14 +30,14 @@ _FORGET = 64
 
 
 class Seats(NamedTuple):
-    """The council's plan of seats; row i is about the i-th agent of genesis."""
+    """The positions and appearance of the agents on the ring. Row i is the i-th agent in the genesis."""
 
     ids: tuple[str, ...]
     roles: tuple[str, ...]
     place: Numbers
-    """Number of the seat, counted along the ring."""
+    """Index of each agent's seat, counted along the ring."""
     angle: Floats
-    """Of the seat while the ring is not turned, in radians."""
+    """Angle of each seat in radians, before the ring is rotated."""
     radius: Floats
     rise: Floats
     size: float
@@ -45,12 +45,12 @@ class Seats(NamedTuple):
     colours: Bytes
     shapes: Bytes
     groups: tuple[tuple[str, Numbers], ...]
-    """Each role with its agents."""
+    """Each role with the row indexes of its agents."""
     row_of: Mapping[str, int]
 
     @property
     def one_by_one(self) -> bool:
-        """Whether each agent has a gauge and a label of its own."""
+        """Whether each agent has its own gauge and label."""
         return len(self.ids) <= ONE_BY_ONE
 
 
@@ -59,7 +59,7 @@ def _role_place(role: str) -> int:
 
 
 def seats(agents: Sequence[tuple[str, str]]) -> Seats:
-    """The plan for ``agents`` (id, role), in the order of genesis."""
+    """Lay out ``agents``, given as (ID, role) pairs in genesis order, on the ring."""
     ids = tuple(agent for agent, _ in agents)
     roles = tuple(role for _, role in agents)
     n = len(ids)
@@ -87,7 +87,7 @@ def _size(n: int) -> float:
 def _places(
     n: int, place: Numbers, groups: tuple[tuple[str, Numbers], ...]
 ) -> tuple[Floats, Floats, Floats]:
-    """Angle, radius and rise of every seat."""
+    """Return the angle, radius and height offset of every seat."""
     rise = np.zeros(n)
     radius = np.full(n, RADIUS + min(1.2, 0.02 * max(0, n - 8)))
     angle = np.pi / 2 + place * 2 * np.pi / max(1, n)
@@ -105,18 +105,18 @@ def _places(
 
 
 class Turns:
-    """When the view changed and who was convicted: what the ring's motion is a function of."""
+    """History of view changes and quarantines, from which the ring's animation is computed."""
 
     TURN_S = 1.6
     LEAVE_S = 1.4
 
     def __init__(self) -> None:
         self._views: list[tuple[float, str]] = []
-        """Primaries and since when, oldest first."""
+        """Start time and ID of each primary, oldest first."""
         self._convicted: dict[str, float] = {}
 
     def note(self, t_s: float, primary: str, convicted: Sequence[str]) -> None:
-        """Who leads and who is convicted at ``t_s``; times may come in any order."""
+        """Record the primary and the quarantined agents at ``t_s``. Times may arrive in any order."""
         for agent in convicted:
             self._convicted[agent] = min(t_s, self._convicted.get(agent, t_s))
         at = next((i for i, (since, _) in enumerate(self._views) if since > t_s), len(self._views))
@@ -130,7 +130,10 @@ class Turns:
             del self._views[:-_FORGET]
 
     def turn(self, plan: Seats, t_s: float, *, still: bool) -> float:
-        """The ring's turn in radians at ``t_s``, shortest way round; ``still`` jumps."""
+        """Return the ring's rotation in radians at ``t_s``.
+
+        The ring turns the shorter way round, or jumps if ``still`` is set.
+        """
         past = [(since, primary) for since, primary in self._views if since <= t_s]
         if not past:
             return 0.0
@@ -143,12 +146,12 @@ class Turns:
         return float(start + way * smooth((t_s - since) / self.TURN_S))
 
     def turning(self, t_s: float) -> bool:
-        """Whether a view change is being drawn at ``t_s``."""
+        """Check whether a view change is being animated at ``t_s``."""
         past = [since for since, _ in self._views if since <= t_s]
         return len(past) > 1 and t_s - past[-1] < self.TURN_S
 
     def outside(self, plan: Seats, t_s: float, *, still: bool) -> Floats:
-        """How far each agent has left its seat: 0, or up to 1 for one that is convicted."""
+        """Return how far each agent has moved out of the ring: 0, or up to 1 if it is quarantined."""
         out = np.zeros(len(plan.ids))
         for agent, since in self._convicted.items():
             if agent in plan.row_of and t_s >= since:
@@ -162,18 +165,18 @@ def _head(plan: Seats, primary: str) -> float:
 
 
 def smooth(u: float) -> float:
-    """A soft start and end: 0 up to 0, 1 from 1 on."""
+    """Apply smoothstep easing to ``u``, clamped to the range from 0 to 1."""
     u = min(1.0, max(0.0, u))
     return u * u * (3 - 2 * u)
 
 
 def places(plan: Seats, turn: float, outside: Floats) -> Floats:
-    """Where every agent is, ``(n, 3)``.
+    """Return the positions of all agents, with shape ``(n, 3)``.
 
     Args:
-        plan: the seats.
-        turn: of the ring, in radians.
-        outside: how far each agent has left its seat, 0 to 1.
+        plan: The seat layout.
+        turn: The ring's rotation in radians.
+        outside: How far each agent has moved out of the ring, from 0 to 1.
     """
     angle = plan.angle + turn
     radius = plan.radius * (1 + (OUTSIDE - 1) * outside)

@@ -1,7 +1,7 @@
-"""What the incident on screen has come to, as times and names (pure).
+"""Timing and participants of the displayed incident's animation. No I/O.
 
-Read from one state alone, so that any moment of a recording tells the same as it did live. What
-follows from something is drawn after it, never before it happened.
+Everything is derived from a single state, so any moment of a recording looks the same as it did
+live. An effect is always drawn after its cause, and never before it happened.
 """
 
 from typing import NamedTuple
@@ -11,26 +11,26 @@ from controlroom.shared.meaning import ordered_in, suspect_of, target_of
 from engine.stream.state import ScreenState
 
 FLY_S = 0.7
-"""A signature's way to the middle of the council."""
+"""Duration of a signature's flight to the centre of the ring of agents."""
 CARRY_S = 0.7
-"""A certificate's way to the actuator."""
+"""Duration of a certificate's flight to the actuator."""
 FALL_S = 0.6
-"""An action's way to its service."""
+"""Duration of an action's flight from the actuator to its service."""
 STRIKE_S = 1.6
-"""How long its impact is seen."""
+"""How long the impact of an action on its service is shown."""
 JUDGED_S = 0.6
-"""How long a plan is seen before the first signature leaves for it, at least."""
+"""Minimum time for which a plan is shown before the first signature flies to it."""
 FADE_S = 3.0
-"""How long the beam takes to fade once the incident is closed."""
+"""Duration of the beam's fade-out after the incident is closed."""
 _TELLING = frozenset(
     {"opened", "corroborated", "diagnosed", "warned", "proposed", "assessed", "recovered", "worse"}
 )
 DONE, NOT_DONE, UNKNOWN = "done", "not-done", "unknown"
-"""``engine.vocabulary.OutcomeKind``, as rows tell it."""
+"""The values of ``engine.vocabulary.OutcomeKind`` as they appear in stream rows."""
 
 
 class Word(NamedTuple):
-    """Something that one agent put into the log."""
+    """The time, author and kind of one operation that an agent added to the log."""
 
     at_s: float
     who: str
@@ -38,16 +38,16 @@ class Word(NamedTuple):
 
 
 class Episode(NamedTuple):
-    """The incident at one moment, in seconds of the timeline."""
+    """An incident's progress at one moment. Times are in seconds on the window's timeline."""
 
     key: str
     title: str
     status: str
     service: str
-    """The service that is suspected, or that is plainly broken; empty where none is known."""
+    """The suspected or clearly failing service, or an empty string if there is none."""
     opened_s: float
     closed_s: float
-    """Infinite while it is open."""
+    """Time at which the incident was closed, or infinity while it is open."""
     recovered: bool
     words: tuple[Word, ...]
     members: int
@@ -56,21 +56,21 @@ class Episode(NamedTuple):
     threshold: int
     quorum: int
     signatures: tuple[Word, ...]
-    """Of the newest decision, oldest first."""
+    """The signatures on the latest decision, oldest first."""
     sealed_s: float
-    """When the certificate is seen complete; infinite before."""
+    """Time at which the certificate is shown as complete, or infinity if there is none yet."""
     carried_s: float
-    """When it is seen to have reached the actuator."""
+    """Time at which the certificate is shown reaching the actuator."""
     acted_s: float
-    """When the action is seen to leave the actuator; infinite before it is known."""
+    """Time at which the action is shown leaving the actuator, or infinity if none is reported yet."""
     outcome: str
-    """What came of the action, the worst of its steps: ``done``, ``not-done`` or ``unknown``."""
+    """The worst outcome among the action's steps: ``done``, ``not-done`` or ``unknown``."""
     target: str
-    """The service that the plan names."""
+    """The service that the plan changes."""
 
     @property
     def struck_s(self) -> float:
-        """When the action is seen to reach its service."""
+        """Time at which the action is shown reaching its service."""
         return self.acted_s + FALL_S
 
 
@@ -78,7 +78,7 @@ NEVER = float("inf")
 
 
 def episode(t_s: float, state: ScreenState) -> Episode | None:
-    """The incident of ``state``, which became known at ``t_s``; none where there is none."""
+    """Return the animation timing of the incident in ``state`` (received at ``t_s``), or None."""
     row, swarm = state.incident, state.swarm
     if row is None:
         return None
@@ -126,7 +126,7 @@ def episode(t_s: float, state: ScreenState) -> Episode | None:
 def _signatures(
     state: ScreenState, shift: float, decided_s: float, earliest_s: float
 ) -> tuple[Word, ...]:
-    """Who signed the certificate, from the operations of the ledger's newest batches."""
+    """Return the certificate's signers and signing times, from the ledger's latest batches."""
     found: dict[str, Word] = {}
     for batch in state.ledger:
         at_s = batch.at_ms / 1000 + shift
@@ -140,7 +140,7 @@ def _signatures(
 
 
 def _outcome(state: ScreenState, shift: float, decided_s: float) -> str:
-    """What came of the newest decision's action; ``done`` where nobody says anything else."""
+    """Return the worst reported outcome of the latest decision's action. Defaults to ``done``."""
     said = {
         entry.outcome
         for entry in state.timeline

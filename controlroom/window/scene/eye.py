@@ -1,4 +1,4 @@
-"""Where the picture is seen from, and where on it things are (pure)."""
+"""Camera geometry and the projection of scene points to pixels. No I/O."""
 
 import math
 from typing import NamedTuple
@@ -8,27 +8,27 @@ import numpy as np
 from controlroom.window.scene.buffers import Floats
 
 ANGLE_DEG = 32.0
-"""Vertical angle of view."""
+"""Vertical field of view in degrees."""
 
 
 class Eye(NamedTuple):
-    """A camera, as numbers."""
+    """A camera's position, orientation, projection matrix and image size."""
 
     place: Floats
     goal: Floats
     right: Floats
     up: Floats
     view_projection: Floats
-    """``(4, 4)``: from the scene to clip space."""
+    """The ``(4, 4)`` matrix that transforms scene coordinates to clip space."""
     width: int
     height: int
 
     def project(self, places: Floats) -> tuple[Floats, Floats]:
-        """Where ``places`` ``(m, 3)`` are on the picture.
+        """Project the scene points ``places``, of shape ``(m, 3)``, onto the image.
 
         Returns:
-            Pixels from the top left ``(m, 2)``, and how far in front of the eye each is, in units
-            of the scene; a distance of 0 or less is behind it.
+            The pixel coordinates from the top left, of shape ``(m, 2)``, and each point's depth in
+            scene units. A depth of 0 or less is behind the camera.
         """
         points = np.concatenate([places, np.ones((len(places), 1))], axis=1)
         clip = points @ self.view_projection.T
@@ -39,7 +39,7 @@ class Eye(NamedTuple):
         return np.stack([x, y], axis=1), depth
 
     def scale(self, depth: Floats) -> Floats:
-        """Pixels that one unit of the scene covers at ``depth``."""
+        """Return the number of pixels that one scene unit covers at ``depth``."""
         pixels: Floats = self.height / (
             2 * np.tan(np.radians(ANGLE_DEG) / 2) * np.maximum(depth, 1e-6)
         )
@@ -52,9 +52,9 @@ def look(
     width: int,
     height: int,
 ) -> Eye:
-    """The eye at ``place`` that looks at ``goal``, with z upwards."""
+    """Return a camera at ``place`` that looks at ``goal``, with the Z axis pointing up."""
     where, towards = np.array(place, float), np.array(goal, float)
-    # Written out: numpy's cross product costs more than all the rest of this together.
+    # The cross product is written out, because numpy's costs more than the rest of this function.
     fx, fy, fz = _unit(*(towards - where).tolist())
     rx, ry, rz = _unit(fy, -fx, 0.0)
     forward, right = np.array((fx, fy, fz)), np.array((rx, ry, rz))
@@ -78,6 +78,6 @@ def _unit(x: float, y: float, z: float) -> tuple[float, float, float]:
 
 
 def overview(width: int, height: int, reach: float = 5.2) -> Eye:
-    """All of it: the fleet below, the council above; ``reach`` is the council's radius."""
+    """Return a camera that shows the whole scene. ``reach`` is the radius of the ring of agents."""
     away = max(1.0, reach / 6.2) * max(1.0, 1.62 / (width / height))
     return look((1.0 * away, -19.6 * away, 12.6 * away), (-0.4, -0.2, 0.6), width, height)

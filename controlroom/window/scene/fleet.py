@@ -1,4 +1,4 @@
-"""Where the services stand: callers left, callees right, in layers (pure)."""
+"""Layered layout of the services, with callers on the left and callees on the right. No I/O."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -11,34 +11,34 @@ FLOOR = -2.7
 WIDTH = 15.0
 DEPTH = 8.0
 FORWARD = 1.1
-"""The fleet stands so much nearer to the eye than the council: neither hides the other."""
+"""Offset of the fleet towards the camera, so that it and the agents do not hide each other."""
 MAX_SERVICES = 64
-"""Services that stand on the floor; more are counted."""
+"""Maximum number of services drawn. Any further services are only counted."""
 MAX_LINKS = 160
 _SWEEPS = 4
 
 
 class Ground(NamedTuple):
-    """The fleet's plan."""
+    """The positions of the services and of the links between them."""
 
     names: tuple[str, ...]
     places: Floats
-    """``(m, 3)``: the middle of the foot of each."""
+    """The centre of each service's base, with shape ``(m, 3)``."""
     size: float
     links: tuple[tuple[str, str], ...]
     ends: Numbers
-    """``(k, 2)``: caller and callee of each link as rows of ``names``."""
+    """The caller and callee of each link as indexes into ``names``, with shape ``(k, 2)``."""
     curves: Floats
-    """``(k, points, 3)``: the way of each call, slightly above the floor."""
+    """The path of each link, slightly above the floor, with shape ``(k, points, 3)``."""
     row_of: Mapping[str, int]
     folded_services: int
     folded_links: int
 
 
 def ground(services: Iterable[str], links: Iterable[tuple[str, str]], points: int) -> Ground:
-    """The plan for services and calls; ``points`` is how many points a call's curve has.
+    """Lay out the services and their links. ``points`` is the number of points on each link's curve.
 
-    Callers that are no service, such as the customers, stand there too.
+    Callers that are not services, such as customers, are placed too.
     """
     calls = list(dict.fromkeys(links))
     everyone = list(dict.fromkeys([*services, *(end for call in calls for end in call)]))
@@ -56,7 +56,7 @@ def ground(services: Iterable[str], links: Iterable[tuple[str, str]], points: in
 
 
 def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str, int]:
-    """How many calls away from the outside each service is, on the longest way without a circle."""
+    """Return each service's layer: the length of the longest acyclic call path that leads to it."""
     layer = dict.fromkeys(names, 0)
     for _ in range(min(len(names), 24)):
         changed = False
@@ -72,7 +72,7 @@ def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str,
 def _places(
     names: Sequence[str], links: Sequence[tuple[str, str]], index: Mapping[str, int]
 ) -> Floats:
-    """Layers from left to right; within one, by the middle of its neighbours (Sugiyama 1981)."""
+    """Place layers from left to right, and order each one by its neighbours' mean (Sugiyama 1981)."""
     layer = _layers(names, links)
     count = max(layer.values(), default=0) + 1
     rows: list[list[str]] = [[name for name in names if layer[name] == k] for k in range(count)]
@@ -92,7 +92,7 @@ def _places(
 
 
 def _spread(i: int, of: int) -> float:
-    """-1 to 1; a few stay near the middle."""
+    """Return the offset, from -1 to 1, of item ``i`` among ``of`` items. Few items stay central."""
     return (i - (of - 1) / 2) * min(1.0, 2.0 / max(1, of - 1)) if of > 1 else 0.0
 
 
@@ -102,7 +102,7 @@ def _middle(name: str, links: Sequence[tuple[str, str]], across: Mapping[str, fl
 
 
 def _curves(places: Floats, ends: Numbers, points: int) -> Floats:
-    """Gentle arcs, bent to one side so that calls in both directions lie apart."""
+    """Return a shallow arc for each link, bent sideways so that opposite directions do not overlap."""
     if not len(ends):
         return np.zeros((0, points, 3), np.float32)
     start, stop = places[ends[:, 0]], places[ends[:, 1]]

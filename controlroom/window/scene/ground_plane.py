@@ -1,4 +1,4 @@
-"""The floor under the fleet: a grid and a glow that fade outwards, and never change (pure)."""
+"""The static floor under the fleet: a grid and a glow that fade towards the edges. No I/O."""
 
 from typing import NamedTuple
 
@@ -8,7 +8,7 @@ from controlroom.window.scene.buffers import Bytes, Floats, Numbers
 from controlroom.window.scene.fleet import FLOOR
 
 REACH, GLOW_REACH = 15.0, 11.0
-"""The glow is drawn pixel by pixel: a processor feels how far it reaches."""
+"""Radii of the grid and the glow. The glow's filled area is expensive in software rendering."""
 _RINGS = 14
 _SPOKES = 72
 _STEP = 1.25
@@ -16,17 +16,17 @@ _DOTS = 60
 
 
 class Mesh(NamedTuple):
-    """Points with colours, joined to curves or faces."""
+    """Coloured points that are connected into curves or faces."""
 
     places: Floats
     colours: Bytes
     cells: Numbers
-    """Point numbers, one curve or face a row."""
+    """Point indexes, with one curve or face per row."""
     curves: bool
 
 
 def meshes() -> tuple[Mesh, ...]:
-    """The glow, then the grid."""
+    """Return the glow mesh and the grid mesh, in drawing order."""
     return _glow(), _grid()
 
 

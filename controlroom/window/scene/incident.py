@@ -1,4 +1,4 @@
-"""The incident: a beam from the failing service, and the way of the council's answer to it (pure)."""
+"""Drawing of an incident: a beam from the failing service, and the swarm's response. No I/O."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -25,35 +25,35 @@ CENTRE = np.array((0.0, 0.0, HEIGHT))
 ACTUATOR = np.array((0.0, 0.0, 0.45))
 PULSE_S = 1.0
 PLATE, CUBE, CROSS = 7, 3, 6
-"""Shapes of heads, see ``shapes.heads``."""
+"""Indexes into ``shapes.heads``."""
 SEAL = 0.72
 _BEAM = 56
 _WORD_KINDS = {"assessed": KINDS["commit"].colour}
 
 
 Find = Callable[[str], Floats | None]
-"""Where the thing of this name is, if it is anywhere."""
+"""Callback that returns the position of a named object, or None if it is not in the scene."""
 
 
 class Brush(NamedTuple):
-    """What the incident is drawn with."""
+    """The output buffers and options for drawing an incident."""
 
     bands: Bands
     splats: Points
     heads: Points
     still: bool
-    """Reduced motion."""
+    """Whether reduced-motion mode is on."""
 
 
 def draw(it: Episode, t_s: float, services: Find, agents: Find, brush: Brush) -> None:
-    """Draw everything about the incident at ``t_s``.
+    """Draw all animations of the incident at ``t_s``.
 
     Args:
-        it: what it has come to.
-        t_s: render time.
-        services: the middle of the top of each service.
-        agents: where each agent is.
-        brush: what to draw with.
+        it: The incident's timing.
+        t_s: The render time.
+        services: Returns the centre of a service's top face.
+        agents: Returns an agent's position.
+        brush: The output buffers and options.
     """
     place = services(it.service)
     strength = _strength(it, t_s)
@@ -73,7 +73,7 @@ def draw(it: Episode, t_s: float, services: Find, agents: Find, brush: Brush) ->
 
 
 def _strength(it: Episode, t_s: float) -> float:
-    """How strong the beam is: rises when the incident opens, fades when it is closed."""
+    """Return the beam's intensity, which rises when the incident opens and fades when it closes."""
     if t_s < it.opened_s:
         return 0.0
     return smooth((t_s - it.opened_s) / 0.8) * (1.0 - smooth((t_s - it.closed_s) / FADE_S))
@@ -84,7 +84,7 @@ def _hue(it: Episode, t_s: float) -> Colour:
 
 
 def _beam(place: Floats, it: Episode, t_s: float, strength: float, brush: Brush) -> None:
-    """From the service up to the council, wider at its foot; it flickers upwards."""
+    """Draw a beam from the service up to the agents, wider at its base and rippling upwards."""
     u = np.linspace(0.0, 1.0, _BEAM)
     places = place + (CENTRE - place) * u[:, None]
     ripple = 1.0 if brush.still else 0.8 + 0.2 * np.sin(TWO_PI * (3.0 * u - 0.9 * t_s))
@@ -97,7 +97,7 @@ TWO_PI = 2 * np.pi
 
 
 def _shocks(place: Floats, it: Episode, t_s: float, strength: float, brush: Brush) -> None:
-    """Rings that run outwards on the floor."""
+    """Draw rings that spread outwards on the floor from the failing service."""
     hue = _hue(it, t_s)
     floor = place - np.array((0.0, 0.0, 0.2))
     for k in range(3):
@@ -109,13 +109,13 @@ def _shocks(place: Floats, it: Episode, t_s: float, strength: float, brush: Brus
 
 
 def _pulse(at: Floats, u: float, colour: Colour, brush: Brush) -> None:
-    """An agent has spoken: a ring leaves it."""
+    """Draw an expanding ring around an agent that has just submitted an operation."""
     radius = 0.8 if brush.still else 0.55 + 0.95 * smooth(u)
     brush.bands.ring(at, (radius, radius + 0.06), colour, 0.9 * (1 - u), facing=True)
 
 
 def _judgement(it: Episode, brush: Brush) -> None:
-    """The plan in the council's middle, and how many accept or reject it."""
+    """Draw the plan at the centre of the agents' ring, with a gauge of accept and reject votes."""
     brush.heads.put(CENTRE[None], rgba(INK, 0.95)[None], 0.2, CUBE)
     rest = max(0, it.members - it.accepts - it.rejects)
     parts = [(it.accepts, OK, 0.95), (rest, DIM, 0.22), (it.rejects, BAD, 0.95)]
@@ -123,7 +123,7 @@ def _judgement(it: Episode, brush: Brush) -> None:
 
 
 def _certificate(it: Episode, t_s: float, agents: Find, brush: Brush) -> None:
-    """Signatures fly in, the seal closes at the quorum and travels to the actuator."""
+    """Draw the signatures flying in, and the certificate travelling to the actuator at quorum."""
     landed = 0
     for word in it.signatures:
         u = (t_s - word.at_s) / FLY_S
@@ -164,7 +164,7 @@ def _seal_place(it: Episode, t_s: float, brush: Brush) -> Floats:
 
 
 def _action(target: Floats, it: Episode, t_s: float, brush: Brush) -> None:
-    """The action falls from the actuator on its service, and strikes; or breaks, where it failed."""
+    """Draw the action flying from the actuator to its service, then its impact or its failure."""
     u = (t_s - it.acted_s) / FALL_S
     if u < 1.0:
         eased = 0.6 if brush.still else smooth(u)
@@ -186,7 +186,7 @@ def _action(target: Floats, it: Episode, t_s: float, brush: Brush) -> None:
 
 
 def _failed(target: Floats, it: Episode, after: float, brush: Brush) -> None:
-    """An action that was not done, or of which nobody knows, breaks over its service."""
+    """Draw an action shattering above its service, because it failed or its outcome is unknown."""
     hue = BAD if it.outcome == NOT_DONE else WARN
     above = target + np.array((0.0, 0.0, 0.9))
     brush.bands.ring(above, (0.42, 0.52), hue, 0.95, facing=True, dashes=8)

@@ -1,4 +1,4 @@
-"""What a release offered to programs and nothing here uses any more (pure)."""
+"""Released API that this project no longer uses, kept for compatibility. No I/O."""
 
 import numpy as np
 
@@ -11,7 +11,10 @@ __all__ = ["drill"]
 
 
 def drill(plan: Ground, state: ScreenState, bands: Bands) -> str:
-    """Hazard dashes around the service that a drill harms, as far as it is told; returns its name."""
+    """Draw a dashed hazard ring around a running drill's target service, and return its name.
+
+    The name is taken from the drill's text, and is empty if the text names no service.
+    """
     row = state.drill
     if row is None or not row.running:
         return ""

@@ -1,7 +1,7 @@
-"""What is written into the scene: anchors, words, and what gives way to what (pure).
+"""The scene's text labels, with their anchors and priorities. No I/O.
 
-The words come with a glyph, so that nothing is told by colour alone. Who paints them measures them
-and asks ``placed`` where they go.
+Status text includes a symbol, so that colour is never the only cue. The painter measures the labels
+and calls ``placed`` to position them.
 """
 
 import numpy as np
@@ -34,14 +34,14 @@ from engine.stream.state import AgentRow, Health, ServiceRow
 __all__ = ["Label", "Placed", "labels", "placed"]
 
 NAMED_PX = 11.0
-"""Of many agents, those whose bodies are larger than this are named one by one."""
+"""In a large swarm, the on-screen radius from which an agent gets its own label."""
 CENTRAL = 1.6
-"""What is nearer to the middle of the picture than this is neither left nor right."""
+"""Horizontal distance from the scene's centre within which an object counts as centred."""
 _MOST_NOTES = 4
 
 
 def labels(frame: Frame, eye: Eye) -> list[Label]:
-    """Every label of a frame, the most important first."""
+    """Return all labels of a frame, most important first."""
     found = [
         *_council(frame, eye),
         *_contradictions(frame),
@@ -52,7 +52,7 @@ def labels(frame: Frame, eye: Eye) -> list[Label]:
     return sorted(found, key=lambda label: label.priority)
 
 
-# --- the council ----------------------------------------------------------------------------------
+# --- the agents -----------------------------------------------------------------------------------
 
 
 def _council(frame: Frame, eye: Eye) -> list[Label]:
@@ -86,7 +86,7 @@ def _council(frame: Frame, eye: Eye) -> list[Label]:
 
 
 def _outwards(place: Floats, eye: Eye) -> tuple[Side, ...]:
-    """Away from the middle of the ring as it is seen: labels do not cover other agents' gauges."""
+    """Return the preferred label sides, pointing away from the ring so as not to cover gauges."""
     across = float(np.dot(place, eye.right))
     if abs(across) < CENTRAL:
         return (Side.ABOVE, Side.RIGHT, Side.LEFT)
@@ -117,7 +117,7 @@ def _agent_words(frame: Frame, i: int, row: AgentRow | None) -> tuple[str, Colou
 
 
 def _roles(frame: Frame, eye: Eye) -> list[Label]:
-    """One label a role: how many there are, how they are, how far they have come."""
+    """Return one label per role, with its agent count, health and commit progress."""
     found = []
     swarm, tally = frame.state.swarm, frame.tally
     for role, members in frame.seats.groups:
@@ -155,7 +155,7 @@ def _roles(frame: Frame, eye: Eye) -> list[Label]:
 
 
 def _close_ones(frame: Frame, eye: Eye) -> list[Label]:
-    """Of many agents, the names of those that the eye is close to."""
+    """Return name labels for the agents of a large swarm that are close to the camera."""
     plan = frame.seats
     at, depth = eye.project(frame.agents)
     inside = (at[:, 0] > 0) & (at[:, 0] < eye.width) & (at[:, 1] > 0) & (at[:, 1] < eye.height)
@@ -172,7 +172,7 @@ def _close_ones(frame: Frame, eye: Eye) -> list[Label]:
 
 
 def _contradictions(frame: Frame) -> list[Label]:
-    """≠ where one agent says two things, with both digests."""
+    """Return a "≠" label with both digests for each agent that sent conflicting messages."""
     rows = frame.messages
     found: dict[int, Label] = {}
     for place in np.flatnonzero(rows.twin > 0).tolist():
@@ -315,12 +315,12 @@ def _short(plan: str) -> str:
 
 
 def _notes(frame: Frame) -> list[Label]:
-    """At the messages themselves: which were refused and why, which are missing, which are late."""
+    """Return the labels of rejected, missing and late messages."""
     return [*_refused(frame), *_missing(frame), *_late(frame)]
 
 
 def _refused(frame: Frame) -> list[Label]:
-    """Each reason once, with how many messages met with it."""
+    """Return one label per rejection reason, with the number of affected messages."""
     rows = frame.messages
     found: dict[str, list[int]] = {}
     for place in np.flatnonzero(
@@ -335,7 +335,7 @@ def _refused(frame: Frame) -> list[Label]:
 
 
 def _missing(frame: Frame) -> list[Label]:
-    """At each receiver's first: what others received and it did not, as far as anybody says."""
+    """Return one label per receiver that has no record of messages that other agents received."""
     rows = frame.messages
     found: dict[int, list[int]] = {}
     for place in np.flatnonzero(rows.fate == Fate.MISSING).tolist():

@@ -1,7 +1,7 @@
-"""What seldom changes in the scene, kept until it does: the fleet, the agents, the gauges (pure).
+"""Caches for the parts of the scene that rarely change: fleet, agents and gauges. No I/O.
 
-A state changes some times a second and a frame is drawn sixty times; what follows from a state
-alone is worked out once and put down again. The result is the same as if it were not kept.
+The state changes a few times per second, while frames are drawn 60 times per second. Geometry that
+depends only on the state is computed once and reused. Caching does not change the result.
 """
 
 from typing import NamedTuple
@@ -18,19 +18,19 @@ from controlroom.window.scene.votes import Tally
 from engine.stream.state import ScreenState
 
 HELD_BACK = 0.14
-"""How much is left to be seen of what is not in focus."""
+"""Opacity factor of objects that are not in focus."""
 _NOBODY = ground((), (), Lines.POINTS)
 _EAST, _NORTH = np.array((1.0, 0.0, 0.0)), np.array((0.0, 1.0, 0.0))
 
 
 class Changed:
-    """Says whether any of some things is another one than it was."""
+    """Detector of changes in a set of values between two calls."""
 
     def __init__(self) -> None:
         self._things: tuple[object, ...] | None = None
 
     def by(self, *things: object) -> bool:
-        """Whether ``things`` differ from those of the last call: by identity, numbers by value."""
+        """Check whether ``things`` differ from the last call: floats and bools by value, others by identity."""
         before, self._things = self._things, things
         if before is None or len(before) != len(things):
             return True
@@ -41,15 +41,15 @@ class Changed:
 
 
 def dim_of(focus: frozenset[str], name: str) -> float:
-    """How much of a thing is shown while ``focus`` is looked at."""
+    """Return the opacity factor of the object ``name``, given the set of objects in ``focus``."""
     return 1.0 if not focus or name in focus else HELD_BACK
 
 
 class FleetLayer:
-    """The services and the calls between them."""
+    """The cached geometry of the services and the links between them."""
 
     drilled = ""
-    """Released name: no engine says which service a drill harms."""
+    """Always empty, and kept for compatibility. No engine reports a drill's target service."""
 
     def __init__(self, bodies: Points, links: Lines, floor: Ribbons) -> None:
         self._bodies, self._links, self._floor = bodies, links, floor
@@ -61,7 +61,7 @@ class FleetLayer:
         self.beads = traffic.beads(_NOBODY, {}, np.zeros(0))
 
     def follow(self, state: ScreenState, focus: frozenset[str]) -> None:
-        """Draw the fleet of ``state`` anew if anything of it has changed."""
+        """Rebuild the fleet's geometry if the services, the links or the focus have changed."""
         if not self._changed.by(state.services, state.links, focus):
             return
         self._stand(state)
@@ -88,7 +88,7 @@ class FleetLayer:
             self.plan = ground(state.services, calls, Lines.POINTS)
 
     def draw(self, t_s: float, splats: Points, heads: Points, *, still: bool) -> None:
-        """Put down what moves, and what stands above the services."""
+        """Draw the per-frame parts: the moving traffic and the markers above the services."""
         some = slice(self._crosses.count)
         crosses = self._crosses
         heads.put(
@@ -98,17 +98,17 @@ class FleetLayer:
 
 
 class Sitting(NamedTuple):
-    """How the council sits at one moment."""
+    """The layout and rotation of the ring of agents at one moment."""
 
     plan: Seats
     at: Floats
-    """Where every agent is."""
+    """The position of each agent."""
     outside: Floats
     turn: float
 
 
 class CouncilLayer:
-    """The agents, the ring they sit at, and what they have collected."""
+    """The cached geometry of the agents, their ring and their vote gauges."""
 
     def __init__(self, bodies: Points, ring: Lines, gauges: Ribbons) -> None:
         self._bodies, self._ring, self._ribbons = bodies, ring, gauges
@@ -121,7 +121,7 @@ class CouncilLayer:
         self._armed = Changed()
 
     def follow(self, sitting: Sitting, state: ScreenState, focus: frozenset[str]) -> None:
-        """Draw the agents and the ring anew if anything of them has changed."""
+        """Rebuild the agents and the ring if their positions, their state or the focus have changed."""
         plan, at, outside, turn = sitting
         if not self._seated.by(plan, at, state.agents, focus):
             return
@@ -138,7 +138,7 @@ class CouncilLayer:
     def count(
         self, sitting: Sitting, tally: Tally | None, quorum: int, focus: frozenset[str]
     ) -> None:
-        """Draw the gauges anew if anything of them has changed."""
+        """Rebuild the vote gauges if their inputs have changed."""
         plan, at, outside, _ = sitting
         if self._counted.by(plan, at, tally, float(quorum), focus):
             standing.gauges(
@@ -147,13 +147,13 @@ class CouncilLayer:
             self._gauges = self._bands.keep()
 
     def arm(self, *, holding: bool, frozen: bool) -> None:
-        """Draw the actuator's rings anew if it holds something else, or is frozen or thawed."""
+        """Rebuild the actuator's rings if its certificate status or the freeze status has changed."""
         if self._armed.by(holding, frozen):
             standing.actuator_rings(holding, frozen, self._bands)
             self._rings = self._bands.keep()
 
     def face(self, eye: Eye) -> None:
-        """Turn gauges and rings to the eye, if they are not."""
+        """Turn the gauges and rings to face the camera, if they or the camera have changed."""
         looks = tuple(eye.right.tolist() + eye.up.tolist())
         if self._faced.by(self._kept, self._around, self._gauges, self._rings, *looks):
             self._ribbons.begin()
@@ -166,7 +166,7 @@ class CouncilLayer:
             self._ribbons.end()
 
     def draw(self, splats: Points, heads: Points) -> None:
-        """Put down the agents' halos and what they wear."""
+        """Draw the agents' cached halos and markers."""
         if self._kept is not None:
             splats.put(*self._kept.halos)
             heads.put(*self._kept.heads)

@@ -1,8 +1,8 @@
-"""The clock of a round: thousandths of a second made visible, in true order (pure).
+"""Time stretching that makes a millisecond-long consensus round visible, in true order. No I/O.
 
-Replicas answer each other within milliseconds, a quarter of a frame. Within one round the time
-since its first message is therefore drawn on a logarithmic clock: what came first leaves first,
-what took longer flies longer, and nothing is drawn before it happened. Seconds stay seconds.
+Replicas answer each other within milliseconds, a quarter of a frame. The time since a round's first
+message is therefore displayed on a logarithmic scale. Earlier messages leave first, slower messages
+fly longer, and nothing is drawn before it happened. Delays of several seconds are not stretched.
 """
 
 import numpy as np
@@ -10,20 +10,22 @@ import numpy as np
 from controlroom.window.scene.buffers import Floats
 
 STRETCH_S = 0.42
-"""Drawn seconds for each factor e of real time beyond ``KNEE_S``."""
+"""Displayed seconds for each factor of e in real time beyond ``KNEE_S``."""
 KNEE_S = 0.0015
-"""Real seconds below which the clock is almost linear: a hop on one machine."""
+"""Real time below which the scale is almost linear: about one message hop within a machine."""
 SHORTEST_S = 0.45
-"""A flight is drawn at least so long, or nobody sees where it came from."""
+"""Minimum displayed flight time, so that the user can see where a message came from."""
 LONGEST_S = 8.0
-"""A message that took longer is drawn as if it had taken this long, and labelled with its time."""
+"""Maximum displayed flight time. Slower messages are labelled with their real latency."""
 
 
 def drawn(since_s: Floats) -> Floats:
-    """Drawn seconds since a round began, for real ones; rises strictly, never falls behind them.
+    """Convert real seconds since the start of a round to displayed seconds.
+
+    The function is strictly increasing, and its result is never less than its input.
 
     Args:
-        since_s: real seconds since the round's first message; negative ones stay as they are.
+        since_s: Real seconds since the round's first message. Negative values are unchanged.
     """
     forward = np.maximum(since_s, 0.0)
     slow = STRETCH_S * np.log1p(forward / KNEE_S)
@@ -31,12 +33,12 @@ def drawn(since_s: Floats) -> Floats:
 
 
 def flights(start_s: Floats, sent_s: Floats, received_s: Floats) -> tuple[Floats, Floats]:
-    """When messages leave and arrive on screen.
+    """Return the displayed departure and arrival times of messages.
 
     Args:
-        start_s: when the round of each message began, in scene time.
-        sent_s: when it was really sent.
-        received_s: when it was really received.
+        start_s: The start of each message's round, in scene time.
+        sent_s: The real send times.
+        received_s: The real receive times.
     """
     leave = start_s + drawn(sent_s - start_s)
     arrive = start_s + drawn(received_s - start_s)

@@ -1,8 +1,8 @@
-"""Every message of the trace as a row of numbers (pure).
+"""A columnar table of the traced consensus messages, for drawing. No I/O.
 
-A record of the trace becomes one row, drawn once; in a large swarm the records of one phase of one
-round that exceed ``ONE_BY_ONE`` are folded into a row per pair of roles, which counts them. Rows
-know when they leave and arrive on screen, so that what is drawn is a function of time alone.
+Each trace record becomes one row and is drawn once. In a large swarm, the records of one phase of
+one round beyond ``ONE_BY_ONE`` are aggregated into one row per pair of roles. Each row stores its
+displayed departure and arrival time, so that drawing depends only on the render time.
 """
 
 from collections import OrderedDict
@@ -19,61 +19,61 @@ from controlroom.window.scene.palette import KIND_NAMES
 from controlroom.window.timeline import Sent
 
 CAPACITY = 1 << 18
-"""Rows kept, more than the engine's trace has records; the oldest half leaves when it is full."""
+"""Maximum number of rows, which exceeds the engine's trace size. When full, the older half is dropped."""
 CHUNK = 2_048
-"""Rows that are asked together whether any of them is under way."""
+"""Number of rows per chunk. A time query skips chunks that have no message in flight."""
 ONE_BY_ONE = 600
-"""Records of one phase of one round that are drawn one by one; 24 agents send each other 552."""
+"""Maximum number of records per phase and round that are drawn individually (24 agents send 552)."""
 MAX_ROUNDS = 8_192
-"""Rounds whose beginning is remembered."""
+"""Maximum number of rounds whose start time is remembered."""
 LINGERS_S = 0.35
-"""A message that was taken flashes for so long at its receiver."""
+"""Duration of the flash at the receiver of an accepted message."""
 FALLS_S = 1.1
-"""One that was refused bounces off and falls for so long; so does one that is missing."""
+"""Duration of the fall of a rejected or missing message."""
 NOTICED_S = WAIT_S + 0.2
-"""What is missing is drawn so long after it was said: when it is known to be."""
+"""Delay after sending at which a missing message is drawn, since only then is it known to be missing."""
 LOST_S = 1.0
-"""How long what is missing flies before it falls."""
+"""Duration of a missing message's flight before it falls."""
 _SLOTTED = frozenset({"pre-prepare", "prepare", "commit"})
 _VOTES = 3
-"""The first kinds of the palette are votes."""
+"""Number of message kinds at the start of the palette that are votes."""
 _BY_VIEW = frozenset({"view-change", "new-view"})
 
 
 class Fate(IntEnum):
-    """What the receiver did with a message."""
+    """The delivery outcome of a message."""
 
     TAKEN = 0
     REFUSED = 1
     MISSING = 2
-    """Others received it and this receiver did not: an inference, not a record."""
+    """Other agents received the message but this one did not. This is inferred, not recorded."""
 
 
 class Rows(NamedTuple):
-    """Columns of messages; one row each."""
+    """A set of messages as parallel arrays, with one row per message."""
 
     number: Numbers
-    """Of the record; of the first one where several are folded; negative for what is missing."""
+    """The record number: that of the first record if aggregated, and negative for a missing message."""
     sender: Numbers
-    """Row of the agent in genesis."""
+    """The sending agent's index in the genesis."""
     receiver: Numbers
     kind: Numbers
-    """Place in ``palette.KIND_NAMES``."""
+    """Index into ``palette.KIND_NAMES``."""
     view: Numbers
     sequence_number: Numbers
     digest: Numbers
     leave_s: Floats
     arrive_s: Floats
     flight_ms: Floats
-    """How long it really took."""
+    """The real latency of the message."""
     fate: Numbers
     twin: Numbers
-    """0, or 1 and 2 for messages that contradict each other."""
+    """0 for a normal message, or 1 or 2 for the two versions of conflicting messages."""
     records: Numbers
-    """Records that the row stands for; none for a message that is missing."""
+    """Number of records that the row represents. 0 for a missing message."""
 
     def where(self, chosen: Mask | Numbers) -> "Rows":
-        """Only the chosen rows."""
+        """Return the rows selected by a boolean mask or an index array."""
         if chosen.dtype == np.bool_:
             chosen = np.flatnonzero(chosen)
         return Rows._make([column.take(chosen) for column in self])
@@ -89,7 +89,7 @@ _Phase = tuple[str, int, int]
 
 
 class _Said:
-    """What one sender said in one phase of one round: its first digest, and who got which."""
+    """One sender's messages in one phase of one round: its first digest and the table rows."""
 
     __slots__ = ("digest", "rows", "twins")
 
@@ -100,7 +100,7 @@ class _Said:
 
 
 class Messages:
-    """The table."""
+    """The table of traced consensus messages, which can be queried by render time."""
 
     def __init__(
         self,
@@ -110,18 +110,17 @@ class Messages:
         *,
         complete: bool = False,
     ) -> None:
-        """An empty table.
+        """Create an empty table.
 
         Args:
-            index: row of each agent by its id.
-            groups: number of each agent's role.
-            late_s: how much later all is drawn: live, a record comes some tenths of a second
-                after what it tells.
-            complete: whether what some received and others did not is shown as missing.
+            index: Each agent's index, by ID.
+            groups: The index of each agent's role.
+            late_s: Display delay for all messages. Live trace records arrive a few tenths of a second late.
+            complete: Whether to show messages as missing if only some agents received them.
         """
         self._missing = Missing(index) if complete else None
         self.lacks: dict[int, Lack] = {}
-        """What is missing, by the number of its row."""
+        """The missing messages, by their (negative) record number."""
         self._lacking: dict[tuple[Saying, str], int] = {}
         self._index = index
         self._groups = groups
@@ -137,27 +136,27 @@ class Messages:
         self._said: OrderedDict[tuple[int, int, int, int], _Said] = OrderedDict()
         self._bundles: dict[tuple[object, ...], int] = {}
         self.taken = 0
-        """Records that came."""
+        """Number of records received."""
         self.folded = 0
-        """Records that share a row with others."""
+        """Number of records that were aggregated into another record's row."""
         self.strangers = 0
-        """Records that name an agent that is none."""
+        """Number of records that name an unknown agent."""
         self.forgotten = 0
-        """Records whose rows have left."""
+        """Number of records whose rows were dropped because the table was full."""
         self.reasons: dict[int, str] = {}
-        """Why a message was refused, by the number of its record."""
+        """The rejection reason of each rejected message, by record number."""
         self.contradictions: dict[tuple[int, int, int, int], tuple[int, int]] = {}
-        """By sender, kind, view and sequence number: the two digests."""
+        """The two conflicting digests, keyed by sender, kind, view and sequence number."""
 
     @property
     def rows(self) -> Rows:
-        """All rows there are, as views."""
+        """All rows of the table, as array views."""
         return Rows._make(self._columns[name][: self._length] for name in Rows._fields)
 
-    # --- coming in ------------------------------------------------------------------------------
+    # --- adding records ---------------------------------------------------------------------------
 
     def take(self, records: Sequence[Sent]) -> None:
-        """Add records, each once."""
+        """Add trace records. Each record must be passed only once."""
         for at in range(0, len(records), CHUNK):
             self._take(records[at : at + CHUNK])
 
@@ -182,7 +181,7 @@ class Messages:
             self._seek(self._missing, known)
 
     def _seek(self, missing: Missing, known: Sequence[Sent]) -> None:
-        """Draw what is missing, until it comes after all."""
+        """Add rows for overdue messages, and hide such a row if its record arrives after all."""
         for sent in known:
             saying = missing.heard(sent)
             row = self._lacking.pop((saying, sent.event.receiver), None) if saying else None
@@ -208,7 +207,7 @@ class Messages:
         self._lacking[lack.saying, lack.receiver] = row
 
     def _begin_rounds(self, known: Sequence[Sent]) -> None:
-        """A round begins with its first message; what is heard of it later does not move it."""
+        """Set each new round's start time from its first message. Later records do not change it."""
         begun: dict[object, float] = {}
         for sent in known:
             name = _round_of(sent)
@@ -227,7 +226,8 @@ class Messages:
         sender, receiver = self._index[event.sender], self._index[event.receiver]
         fate = Fate.REFUSED if event.refused else Fate.TAKEN
         digest = int.from_bytes(event.digest[:8].ljust(8, b"\0"), "big", signed=True)
-        # What was refused proves nothing against its sender: another's vote, passed on, among it.
+        # A rejected message is no evidence against its sender: it may be another agent's forwarded
+        # vote.
         place = (sender, kind, event.view, event.sequence_number)
         said = None if event.refused else self._heard(event.kind, place, digest)
         twin = 0 if said is None or not said.twins else 1 + (digest != said.digest)
@@ -252,7 +252,7 @@ class Messages:
         self._last[chunk] = max(self._last[chunk], gone)
 
     def _heard(self, name: str, key: tuple[int, int, int, int], digest: int) -> _Said | None:
-        """What the sender said in this phase before; two digests make twins of all of it."""
+        """Track a sender's digest in a phase. A second digest marks all its messages as conflicting."""
         if name not in _SLOTTED:
             return None
         said = self._said.get(key)
@@ -267,7 +267,7 @@ class Messages:
         return said
 
     def _fold(self, sent: Sent, kind: int, sender: int, receiver: int, arrive: float) -> bool:
-        """Whether the record went into a row that stands for several."""
+        """Merge the record into an aggregate row if its phase is over the limit, and return whether it was."""
         event = sent.event
         phase = (event.kind, event.view, event.sequence_number)
         count = self._phases.get(phase, 0)
@@ -312,10 +312,10 @@ class Messages:
         while len(self.contradictions) > MAX_ROUNDS:
             del self.contradictions[next(iter(self.contradictions))]
 
-    # --- being asked ----------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def under_way(self, t_s: float) -> Rows:
-        """The rows that are on screen at ``t_s``: in flight, flashing or falling."""
+        """Return the rows that are visible at ``t_s``: in flight, flashing or falling."""
         chunks = np.flatnonzero((self._first <= t_s) & (self._last >= t_s))
         found = [self._chunk_under_way(int(chunk), t_s) for chunk in chunks]
         chosen = np.concatenate(found) if found else np.zeros(0, np.int64)
@@ -328,7 +328,7 @@ class Messages:
         return rows.start + np.flatnonzero((columns["leave_s"][rows] <= t_s) & (gone >= t_s))
 
     def votes(self, from_s: float, to_s: float) -> Rows:
-        """The votes that were taken and leave within the span: pre-prepares, prepares, commits."""
+        """Return the accepted pre-prepares, prepares and commits that depart within the time range."""
         chunks = np.flatnonzero((self._first <= to_s) & (self._last >= from_s))
         found = []
         for chunk in chunks.tolist():
@@ -341,7 +341,7 @@ class Messages:
 
 
 def _round_of(sent: Sent) -> object:
-    """What names the round whose clock a message is drawn by; its own where it has none."""
+    """Return the key of a message's round. A message that belongs to no round gets its own key."""
     event = sent.event
     if event.kind.removeprefix("passed-on ") in _SLOTTED:
         return (event.view, event.sequence_number)
@@ -351,7 +351,7 @@ def _round_of(sent: Sent) -> object:
 
 
 def opacity(rows: Rows, t_s: float) -> Floats:
-    """How much of each row is seen at ``t_s``: all in flight, less while it flashes or falls."""
+    """Return each row's opacity at ``t_s``: 1 in flight, and fading during its flash or fall."""
     after = t_s - rows.arrive_s
     last = np.where(rows.fate != Fate.TAKEN, FALLS_S, LINGERS_S)
     left: Floats = np.clip(1.0 - np.maximum(after, 0.0) / last, 0.0, 1.0)

@@ -1,8 +1,8 @@
-"""Which messages of a round nobody says he received (pure).
+"""Detection of consensus messages that did not reach one of their receivers. No I/O.
 
-A trace holds what receivers saw: what was lost on its way is in nobody's trace. But replicas say the
-same to all, so a message that some received and others did not, after a while, is missing there.
-Time is that of the records themselves: a recording and a live engine come to the same answer.
+A trace contains only received messages, so a lost message leaves no record. But replicas broadcast
+to all members, so a message that only some agents received counts as missing at the others after a
+timeout. Time is taken from the records, so a recording gives the same result as a live engine.
 """
 
 from collections import OrderedDict
@@ -12,16 +12,16 @@ from typing import NamedTuple
 from controlroom.window.timeline import Sent
 
 WAIT_S = 1.5
-"""A record that has not come by then will not: agents tell their traces several times a second."""
+"""Timeout for a record to arrive. Agents send their traces several times per second."""
 SOUND_S = 0.5
-"""What was said so soon after the first record of all may be the end of something older."""
+"""Broadcasts this soon after the first record are ignored, as they may predate the trace in part."""
 MOST = 4_096
-"""Sayings that are waited for at once; the oldest are given up."""
+"""Maximum number of broadcasts tracked at once. The oldest are dropped."""
 _TO_ALL = frozenset({"pre-prepare", "prepare", "commit", "view-change", "new-view"})
 
 
 class Saying(NamedTuple):
-    """What one agent said to all others, named by what its records share."""
+    """The fields that identify one agent's broadcast across its trace records."""
 
     sender: str
     kind: str
@@ -30,32 +30,32 @@ class Saying(NamedTuple):
 
 
 class Lack(NamedTuple):
-    """One receiver of whom there is no record."""
+    """A broadcast and one receiver that has no record of it."""
 
     saying: Saying
     receiver: str
     first: Sent
-    """The same saying as another one received it."""
+    """The record of the same broadcast from another receiver."""
 
 
 class Missing:
-    """Waits for the records of everything that is said to all."""
+    """Tracker that waits for every member's record of each broadcast."""
 
     def __init__(self, members: Mapping[str, int]) -> None:
-        """Wait for those of ``members``."""
+        """Create a tracker that expects records from all ``members``."""
         self._members = frozenset(members)
         self._open: OrderedDict[Saying, tuple[Sent, set[str]]] = OrderedDict()
         self._closed: OrderedDict[Saying, None] = OrderedDict()
-        """What has been waited for: said again, it is not waited for again."""
+        """Broadcasts whose timeout has passed. Retransmissions of them are not tracked again."""
         self._began_s = float("inf")
         self._now_s = float("-inf")
         self._listening: set[str] = set()
-        """Who has been heard to receive anything: of the others no record is to be had."""
+        """Agents that have reported any received message. No records are expected from the others."""
         self.given_up = 0
-        """Sayings for which there was no room to wait."""
+        """Number of broadcasts dropped because the tracker was full."""
 
     def heard(self, sent: Sent) -> Saying | None:
-        """Take a record in; which saying it belongs to, if that was said to all."""
+        """Add a trace record, and return its broadcast's key, or None if it is not a broadcast."""
         event = sent.event
         self._began_s = min(self._began_s, sent.sent_s)
         self._now_s = max(self._now_s, sent.received_s)
@@ -79,7 +79,7 @@ class Missing:
         return saying
 
     def overdue(self) -> list[Lack]:
-        """What has been waited for long enough: each once."""
+        """Return the deliveries that have timed out. Each is returned only once."""
         found: list[Lack] = []
         for saying in list(self._open):
             first, receivers = self._open[saying]

@@ -1,7 +1,7 @@
-"""The scene: states and messages in, everything that is to be seen at one moment out (pure).
+"""The scene model, which turns states and messages into the geometry of a frame. No I/O.
 
-``Scene`` remembers what came, bounded; ``frame`` is a function of render time alone, so that
-pausing, scrubbing and playing slowly show exactly what was shown live.
+``Scene`` keeps a bounded history of its inputs. ``frame`` depends only on the render time, so
+pausing, scrubbing and slow playback show exactly what was shown live.
 """
 
 import math
@@ -38,7 +38,7 @@ COUNTS_PER_S = 20
 
 
 class Buffers(NamedTuple):
-    """The memory that a renderer points at: allocated once, rewritten every frame."""
+    """The geometry buffers that a renderer references, allocated once and rewritten in place."""
 
     agents: Points
     services: Points
@@ -52,51 +52,50 @@ class Buffers(NamedTuple):
 
 
 class Frame(NamedTuple):
-    """What is to be seen at one moment, besides what the buffers hold."""
+    """The description of one frame, in addition to the geometry in the buffers."""
 
     t_s: float
     state: ScreenState
     seats: Seats
     agents: Floats
-    """Where every agent is, in the order of ``seats.ids``."""
+    """The position of each agent, in the order of ``seats.ids``."""
     outside: Floats
-    """How far each has been cast out, 0 to 1."""
+    """How far each agent has moved out of the ring because of quarantine, from 0 to 1."""
     ground: Ground
     episode: Episode | None
     tally: Tally | None
     messages: Rows
-    """The messages on screen."""
+    """The messages that are visible in this frame."""
     heads: Floats
-    """Where they are."""
+    """The positions of the visible messages."""
     well: Mapping[str, int]
-    """By role, how many agents are well."""
+    """Number of healthy agents, by role."""
     turning: bool
-    """Whether a view change is on screen."""
+    """Whether a view change is being animated."""
     reasons: Mapping[int, str]
-    """Why messages were refused, by number."""
+    """The rejection reason of each rejected message, by record number."""
     lacks: Mapping[int, Lack]
-    """What is missing, by number."""
+    """The missing messages, by record number."""
     contradictions: Mapping[tuple[int, int, int, int], tuple[int, int]]
-    """By sender, kind, view and sequence number: two digests that one agent sent."""
+    """Two conflicting digests from one agent, keyed by sender, kind, view and sequence number."""
     folded: dict[str, int]
-    """What is not drawn on its own, by what it is: the screen says so."""
+    """Counts of aggregated or omitted items, by description, for display in the legend."""
     drilled: str = ""
-    """Released name: no engine says which service a drill harms."""
+    """Always empty, and kept for compatibility. No engine reports a drill's target service."""
 
 
 class Scene:
-    """The model behind the window.
+    """The model from which the window's frames are computed.
 
     Args:
-        late_s: how much later messages are drawn than they happened; live, the trace needs some
-            tenths of a second to arrive.
-        still: reduced motion.
+        late_s: Display delay for messages. A live trace takes a few tenths of a second to arrive.
+        still: Whether reduced-motion mode is on.
     """
 
     def __init__(self, *, late_s: float = 0.0, still: bool = False) -> None:
         self.still = still
         self.focus: frozenset[str] = frozenset()
-        """Ids that are shown whole while the rest is held back; empty shows all."""
+        """IDs of the objects in focus. All others are dimmed, unless the set is empty."""
         self.buffers = Buffers(
             agents=Points(MAX_AGENTS),
             services=Points(128),
@@ -125,18 +124,18 @@ class Scene:
 
     @property
     def messages(self) -> Messages:
-        """Every message that came, as rows."""
+        """The table of all received trace messages."""
         return self._messages
 
     @property
     def seats(self) -> Seats:
-        """Where the agents sit."""
+        """The layout of the agents on the ring."""
         return self._seats
 
-    # --- what comes -----------------------------------------------------------------------------
+    # --- input ------------------------------------------------------------------------------------
 
     def show(self, t_s: float, state: ScreenState) -> None:
-        """A state became known at ``t_s``: note who leads, who is convicted, who is there at all."""
+        """Record the members, the primary and the quarantined agents of a state received at ``t_s``."""
         members = tuple((row.id, row.role) for row in state.agents.values())
         if members and members != self._cast:
             self._cast = members
@@ -153,21 +152,21 @@ class Scene:
             self._turns.note(t_s, state.swarm.primary, convicted(state))
 
     def hear(self, records: Sequence[Sent]) -> None:
-        """Messages became known; before the first state they wait."""
+        """Add trace messages. They are buffered until the first state with agents arrives."""
         if self._cast:
             self._messages.take(records)
         else:
             self._waiting = [*self._waiting, *records][-MAX_WAITING:]
 
-    # --- what is seen ---------------------------------------------------------------------------
+    # --- output -----------------------------------------------------------------------------------
 
     def frame(self, t_s: float, moment: Moment | None, eye: Eye) -> Frame:
-        """Write what is to be seen at ``t_s`` into the buffers, and say what it is.
+        """Write the geometry for ``t_s`` into the buffers and return the frame's description.
 
         Args:
-            t_s: render time on the timeline's axis.
-            moment: the newest state up to then; none where nothing is known yet.
-            eye: whence it is seen.
+            t_s: The render time on the timeline's axis.
+            moment: The newest state up to that time, or None if there is none yet.
+            eye: The camera.
         """
         state = moment.state if moment is not None else ScreenState()
         it = self._incident(moment)
@@ -204,7 +203,7 @@ class Scene:
         )  # fmt: skip
 
     def _sit(self, t_s: float) -> tuple[Floats, Floats, float]:
-        """Where the agents are, how far outside each is, and the ring's turn."""
+        """Return the agents' positions, their quarantine offsets and the ring's rotation."""
         plan = self._seats
         outside = self._turns.outside(plan, t_s, still=self.still)
         turn = self._turns.turn(plan, t_s, still=self.still)
@@ -213,7 +212,7 @@ class Scene:
         return self._at, outside, turn
 
     def _count(self, t_s: float) -> Tally | None:
-        """The votes, counted anew twenty times a second of render time."""
+        """Return the vote tally, recomputed 20 times per second of render time."""
         if not self._seats.ids:
             return None
         key = (math.floor(t_s * COUNTS_PER_S), self._messages.taken, self._seats)
@@ -222,7 +221,7 @@ class Scene:
         return self._tally[1]
 
     def _same_or_new(self, now: Tally | None) -> Tally | None:
-        """The tally there was, where it says the same: its gauges stay."""
+        """Return the previous tally object if it equals ``now``, so that the gauges stay cached."""
         old = self._tally[1]
         if old is not None and now is not None and same(old, now):
             return old
@@ -236,7 +235,7 @@ class Scene:
         return self._episode[1]
 
     def _wells(self, state: ScreenState) -> Mapping[str, int]:
-        """How many agents are well, counted once a state."""
+        """Return the number of healthy agents by role, computed once per state."""
         if self._well[0] is not state:
             counts = Counter(row.role for row in state.agents.values() if row.health is Health.OK)
             self._well = (state, counts)

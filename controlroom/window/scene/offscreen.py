@@ -1,6 +1,6 @@
-"""A renderer without a window: pictures and films of a scene, on any machine.
+"""Off-screen rendering of a scene for images and videos, on any machine.
 
-VTK draws through EGL, in software where there is no graphics card; no display server is needed.
+VTK renders through EGL, in software if there is no GPU. No display server is needed.
 """
 
 import os
@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-# Before VTK is loaded: without it VTK looks for an X server first, and complains of having none.
+# Set before VTK is imported. Otherwise VTK tries an X server first and warns that there is none.
 if sys.platform == "linux":
     os.environ.setdefault("VTK_DEFAULT_OPENGL_WINDOW", "vtkEGLRenderWindow")
 
@@ -23,21 +23,21 @@ from controlroom.window.scene.eye import Eye
 from controlroom.window.scene.model import Buffers
 
 SMOOTH = 8
-"""Samples a pixel; a picture is drawn once and looked at for long."""
+"""Antialiasing samples per pixel. High, because an image is rendered once and viewed for long."""
 
 Picture = NDArray[np.uint8]
-"""``(height, width, 3)``: red, green, blue, from the top left."""
+"""An RGB image of shape ``(height, width, 3)``, starting at the top left."""
 
 
 class Studio:
-    """Draws one scene into pictures.
+    """Renderer that draws one scene to images.
 
     Args:
-        buffers: of the scene that is drawn.
-        width: of the pictures, in pixels.
-        height: of the pictures, in pixels.
-        samples: a pixel, for smooth edges; 0 for none, as tests that compare pixels want it.
-        plain: without what costs a processor most and tells nothing.
+        buffers: The geometry buffers of the scene.
+        width: Image width in pixels.
+        height: Image height in pixels.
+        samples: Antialiasing samples per pixel. Use 0 for none, as in tests that compare pixels.
+        plain: Whether to omit decorative effects that are expensive in software rendering.
     """
 
     def __init__(
@@ -50,18 +50,18 @@ class Studio:
         self._window.SetMultiSamples(samples)
         self.renderer = vtkRenderer()
         self._window.AddRenderer(self.renderer)
-        # The dither that hides a gradient's bands makes pictures and films three times as large.
+        # Dithering hides banding in the gradient, but triples the size of images and videos.
         self.renderer.DitherGradientOff()
         self.stage = Stage(self.renderer, buffers, plain=plain)
         self._read = vtkUnsignedCharArray()
 
     def resize(self, width: int, height: int) -> None:
-        """Draw pictures of that size from now on."""
+        """Set the size of subsequent images."""
         if self._window.GetSize() != (width, height):
             self._window.SetSize(width, height)
 
     def draw(self, eye: Eye) -> None:
-        """Draw what the scene's buffers hold, without reading it back."""
+        """Render the scene without reading the pixels back."""
         self._render(eye)
         self._window.WaitForCompletion()
 
@@ -71,26 +71,26 @@ class Studio:
         self._window.Render()
 
     def pixels(self, eye: Eye) -> Picture:
-        """Draw what the scene's buffers hold, as it is seen by ``eye``.
+        """Render the scene from the camera ``eye`` and return the raw pixels.
 
         Returns:
-            ``(height, width, 4)``: red, green, blue and nothing, from the bottom left; the next
-            picture is written over it.
+            An RGBX array of shape ``(height, width, 4)``, starting at the bottom left. The next
+            render overwrites it.
         """
         self._render(eye)
-        window: Any = self._window  # its stubs do not know that an array of VTK's is read into
+        window: Any = self._window  # The stubs lack the overload that reads into a VTK array.
         width, height = window.GetSize()
         window.GetRGBACharPixelData(0, 0, width - 1, height - 1, 0, self._read)
         read: Picture = vtk_to_numpy(self._read)
         return read.reshape(height, width, 4)
 
     def picture(self, eye: Eye) -> Picture:
-        """Draw what the scene's buffers hold, as it is seen by ``eye``: a picture to keep."""
+        """Render the scene from the camera ``eye`` and return a new RGB image."""
         return np.ascontiguousarray(self.pixels(eye)[::-1, :, :3])
 
     @property
     def renderer_name(self) -> str:
-        """Who draws: the OpenGL renderer's own name."""
+        """The name of the OpenGL renderer."""
         words = self._window.ReportCapabilities() or ""
         for line in words.splitlines():
             name, _, value = line.partition(":")
@@ -99,6 +99,6 @@ class Studio:
         return "unknown"
 
     def close(self) -> None:
-        """Give everything back."""
+        """Release all rendering resources."""
         self.stage.close()
         self._window.Finalize()

@@ -1,8 +1,8 @@
-"""Colours, shapes and glyphs: one meaning each, never by colour alone (pure).
+"""The scene's colours, shapes and symbols. Each has one meaning, and colour is never the only cue.
 
-Hues are Okabe and Ito's (2008), told apart by all common kinds of colour blindness, lightened where
-a dark background swallows them. Roles are pastels and phases are saturated, so that an agent is
-not taken for a message.
+The hues are from Okabe and Ito (2008) and can be distinguished with all common kinds of colour
+blindness. Some are lightened for the dark background. Roles use pastels and consensus phases use
+saturated colours, so that agents are not confused with messages. No I/O.
 """
 
 from typing import NamedTuple
@@ -14,7 +14,7 @@ Colour = tuple[int, int, int]
 
 
 def of(text: str) -> Colour:
-    """The colour that ``#rrggbb`` names."""
+    """Parse a colour of the form ``#rrggbb``."""
     return int(text[1:3], 16), int(text[3:5], 16), int(text[5:7], 16)
 
 
@@ -28,17 +28,17 @@ WARN = of("#f0e442")
 BAD = of("#ff5a36")
 GOLD = of("#ffd76a")
 TWIN = of("#f0e442")
-"""The second head of an equivocation; the first is ``BAD``."""
+"""Colour of the second of two conflicting messages (an equivocation). The first uses ``BAD``."""
 
 
 class Look(NamedTuple):
-    """How one kind of thing looks."""
+    """The colour, 3D shape and text symbol of one kind of object."""
 
     colour: Colour
     shape: int
     """Index into ``shapes.AGENTS`` or ``shapes.HEADS``."""
     glyph: str
-    """The same shape as a character, for labels and the legend."""
+    """A character that resembles the shape, for labels and the legend."""
 
 
 ROLES = {
@@ -48,9 +48,9 @@ ROLES = {
     "resolution": Look(of("#93e3c8"), 3, "■"),
     "communication": Look(of("#f4dfa0"), 4, "◎"),
 }
-"""Agents, in the order in which they sit in the council."""
+"""The style of each agent role, in the order of the seats on the ring."""
 STRANGER = Look(DIM, 0, "●")
-"""A role that this release does not know."""
+"""The style of a role that this release does not know."""
 
 KINDS = {
     "pre-prepare": Look(of("#56b4e9"), 0, "●"),
@@ -62,15 +62,18 @@ KINDS = {
     "status": Look(of("#5d7299"), 5, "·"),
     "passed-on": Look(of("#b9c7e6"), 3, "▫"),
 }
-"""Messages; what is not named here travels as ``OTHER``. ``passed-on`` is what another one signed."""
+"""The style of each message kind. Unlisted kinds use ``OTHER``.
+
+``passed-on`` is a forwarded message that another agent signed.
+"""
 OTHER = Look(of("#7f93b8"), 5, "·")
 KIND_NAMES = (*KINDS, "other")
-"""A kind's number in columns is its place here."""
+"""The names of the message kinds. Message tables store a kind as an index into this tuple."""
 KIND_LOOKS = (*KINDS.values(), OTHER)
 
 
 class Status(NamedTuple):
-    """A state of health by colour, glyph and word."""
+    """The colour, symbol and word that represent a health status."""
 
     colour: Colour
     glyph: str

@@ -1,4 +1,4 @@
-"""What is under the pointer, without asking the renderer (pure)."""
+"""Hit testing: finds the object under the pointer without querying the renderer. No I/O."""
 
 from typing import NamedTuple
 
@@ -10,21 +10,21 @@ from controlroom.window.scene.incident import ACTUATOR
 from controlroom.window.scene.model import Frame
 
 SLACK_PX = 7.0
-"""A thing may be missed by so much."""
+"""Distance in pixels by which a click may miss an object and still select it."""
 MESSAGE_PX = 10.0
 LINK_PX = 6.0
 
 
 class Picked(NamedTuple):
-    """A thing under the pointer."""
+    """The ID and position of the object under the pointer."""
 
     id: str
-    """``agent:ID``, ``service:NAME``, ``link:CALLER>CALLEE``, ``message:NUMBER``, ``actuator``."""
+    """One of ``agent:ID``, ``service:NAME``, ``link:CALLER>CALLEE``, ``message:NUMBER``, ``actuator``."""
     place: tuple[float, float, float]
 
 
 def pick(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
-    """The nearest thing at pixel ``x``, ``y``: bodies before messages before links."""
+    """Return the object at pixel (``x``, ``y``), preferring solid objects, then messages, then links."""
     bodies = [f"agent:{agent}" for agent in frame.seats.ids]
     bodies += [f"service:{name}" for name in frame.ground.names]
     bodies.append("actuator")
@@ -50,7 +50,7 @@ def pick(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
 def _nearest(
     places: Floats, radii: Floats, eye: Eye, x: float, y: float, slack: float
 ) -> int | None:
-    """The row that covers the pixel and is nearest to the eye, else to the pixel."""
+    """Return the index of the frontmost object at the pixel, or else of the closest within ``slack``."""
     if not len(places):
         return None
     at, depth = eye.project(places)
@@ -77,7 +77,7 @@ def _link(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
 
 
 def related(frame: Frame, thing: str) -> frozenset[str]:
-    """What stays in focus with ``thing``: itself, and what it has directly to do with."""
+    """Return the IDs of ``thing`` and of the objects directly connected to it, which stay in focus."""
     kind, _, name = thing.partition(":")
     found = {thing}
     if kind == "service":
@@ -103,7 +103,7 @@ def related(frame: Frame, thing: str) -> frozenset[str]:
 
 
 def search(frame: Frame, words: str) -> list[str]:
-    """Ids of agents, services and links whose name holds ``words``, in their order."""
+    """Return the IDs of the agents, services and links whose name contains ``words``, in that order."""
     wanted = words.strip().lower()
     if not wanted:
         return []

@@ -1,4 +1,4 @@
-"""Where labels go: which give way to which, and on which side of their thing they stand (pure)."""
+"""Placement of labels next to their objects, by priority and without overlaps. No I/O."""
 
 from collections.abc import Callable, Iterable
 from enum import Enum
@@ -10,18 +10,21 @@ from controlroom.window.scene.eye import Eye
 from controlroom.window.scene.palette import DIM, Colour
 
 MOST = 60
-"""Labels that are drawn at once; more could not be read."""
+"""Maximum number of labels drawn at once. More would be unreadable."""
 EDGE_PX, GAP_PX = 8, 4
 URGENT = 3
-"""Things whose labels are so important are never covered by other labels, the rest if need be."""
+"""Objects whose label has at most this priority value are never covered by other labels.
+
+Other objects may be covered if there is no free space.
+"""
 BODY = 0.7
-"""How much of a label's reach its thing fills."""
+"""An object's radius as a fraction of its label's ``reach``."""
 Box = tuple[float, float, float, float]
 """Left, top, right, bottom, in pixels."""
 
 
 class Side(Enum):
-    """Where a label stands, seen from its anchor."""
+    """The position of a label relative to its anchor."""
 
     ABOVE = "above"
     BELOW = "below"
@@ -30,25 +33,25 @@ class Side(Enum):
 
 
 class Label(NamedTuple):
-    """Words at a place of the scene."""
+    """Text that is attached to a point in the scene."""
 
     id: str
-    """Of the thing that it names: ``agent:detection-1``."""
+    """ID of the labelled object, for example ``agent:detection-1``."""
     anchor: tuple[float, float, float]
     title: str
     sub: str
     colour: Colour
     priority: int
-    """The lowest gives way last."""
+    """Placement priority. Lower values are placed first."""
     sides: tuple[Side, ...]
-    """Where it may stand, seen from its anchor, the best first."""
+    """The allowed positions relative to the anchor, in order of preference."""
     sub_colour: Colour = DIM
     reach: float = 0.0
-    """How far from its anchor it begins, in units of the scene."""
+    """Distance between the anchor and the label, in scene units."""
 
 
 class Placed(NamedTuple):
-    """A label and the pixel of its middle's upper edge."""
+    """A label with the pixel position of its top centre."""
 
     label: Label
     x: float
@@ -57,19 +60,19 @@ class Placed(NamedTuple):
 
 
 Measure = Callable[[Label], tuple[float, float]]
-"""Width and height in pixels that a label needs."""
+"""Callback that returns a label's width and height in pixels."""
 
 
 def placed(
     wanted: Iterable[Label], eye: Eye, measure: Measure, avoid: Iterable[Box] = ()
 ) -> list[Placed]:
-    """Where labels go: the important ones first, those for which there is no room not at all.
+    """Position the labels in order of importance, and omit those that do not fit.
 
     Args:
-        wanted: the most important first.
-        eye: whence the scene is seen.
-        measure: how large a label is.
-        avoid: parts of the picture, in pixels, that something else covers.
+        wanted: The labels, most important first.
+        eye: The camera.
+        measure: Returns a label's size.
+        avoid: Pixel rectangles that are covered by something else.
     """
     chosen: list[Placed] = []
     everything = list(wanted)
@@ -94,11 +97,11 @@ def placed(
         ):
             continue
         if not _is_free((point[0], point[1], point[0], point[1]), hidden):
-            # What names a thing that something else covers would be taken for another's name.
+            # The label of a hidden object would be mistaken for that of another object.
             continue
         boxes = _boxes(label, point, label.reach * pixels, measure(label), eye.width)
         free = [box for box in boxes if _is_free(box, taken)]
-        # Rather beside all things than over one, and rather over one than not at all.
+        # Prefer a position that covers no object, but cover one rather than omit the label.
         box = next((it for it in free if _is_free(it, bodies)), free[0] if free else None)
         if box is None:
             continue
@@ -113,12 +116,12 @@ def placed(
 def _boxes(
     label: Label, at: list[float], reach: float, size: tuple[float, float], width: int
 ) -> list[Box]:
-    """Where a label may stand, the best first."""
+    """Return the candidate rectangles for a label, in order of preference."""
     found: list[Box] = []
     for side in label.sides:
         box = _beside(side, at[0], at[1], reach, size)
         if side in (Side.LEFT, Side.RIGHT):
-            # What hangs over the edge is pushed back: half a word tells nothing.
+            # Shift labels back inside the view, because a clipped word is useless.
             over = min(0.0, box[0] - EDGE_PX) + max(0.0, box[2] - width + EDGE_PX)
             box = (box[0] - over, box[1], box[2] - over, box[3])
         found.append(box)
@@ -126,7 +129,7 @@ def _boxes(
 
 
 def _beside(side: Side, x: float, y: float, reach: float, size: tuple[float, float]) -> Box:
-    """The box of a label at its side of the anchor."""
+    """Return the rectangle of a label on the given ``side`` of its anchor."""
     width, height = size
     reach += GAP_PX
     match side:
@@ -144,12 +147,12 @@ def _beside(side: Side, x: float, y: float, reach: float, size: tuple[float, flo
 
 
 def _body(at: list[float], radius: float) -> Box:
-    """The box of a thing itself."""
+    """Return the bounding box of an object."""
     return at[0] - radius, at[1] - radius, at[0] + radius, at[1] + radius
 
 
 def _is_free(box: Box, taken: list[Box]) -> bool:
-    """Whether nothing overlaps ``box``: asked thousands of times a placement, so without calls."""
+    """Check whether ``box`` overlaps none of ``taken``. Inlined, as it runs thousands of times a layout."""
     left, top, right, bottom = box
     for other in taken:
         if left < other[2] and other[0] < right and top < other[3] and other[1] < bottom:

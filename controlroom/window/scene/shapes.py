@@ -1,6 +1,6 @@
-"""The bodies that glyphs are made of: each role, each kind of message, a shape of its own.
+"""The 3D meshes of the scene's glyphs. Each role and each message kind has its own shape.
 
-All are about one unit in radius, point along x where they have a direction, and carry normals.
+All meshes have a radius of about one unit and include normals. Directional shapes point along the X axis.
 """
 
 import math
@@ -20,7 +20,7 @@ from vtkmodules.vtkFiltersSources import (
 )
 
 SHARP_DEG = 30.0
-"""Edges sharper than this stay sharp."""
+"""Feature angle in degrees. Edges sharper than this are not smoothed."""
 
 
 def _with_normals(data: vtkPolyData, *, sharp: bool = True) -> vtkPolyData:
@@ -46,7 +46,7 @@ def _moved(
     turn: tuple[float, float, float, float] = (0.0, 1.0, 0.0, 0.0),
     by: tuple[float, float, float] = (0.0, 0.0, 0.0),
 ) -> vtkPolyData:
-    """Scaled, then turned by degrees about an axis, then moved."""
+    """Return a copy of the mesh that is scaled, then rotated (degrees and axis), then translated."""
     transform = vtkTransform()
     transform.Translate(*by)
     transform.RotateWXYZ(*turn)
@@ -68,7 +68,7 @@ def _joined(parts: vtkAppendPolyData) -> vtkPolyData:
 
 
 def sphere(detail: int) -> vtkPolyData:
-    """A ball with ``detail`` parts around."""
+    """Return a sphere with ``detail`` segments around its axis."""
     source = vtkSphereSource()
     source.SetRadius(1.0)
     source.SetThetaResolution(detail)
@@ -78,7 +78,7 @@ def sphere(detail: int) -> vtkPolyData:
 
 
 def octahedron(stretch: float = 1.0) -> vtkPolyData:
-    """Eight faces; stretched along x it is a dart."""
+    """Return an octahedron. Stretching it along the X axis gives a dart."""
     source = vtkPlatonicSolidSource()
     source.SetSolidTypeToOctahedron()
     source.Update()
@@ -89,7 +89,7 @@ def octahedron(stretch: float = 1.0) -> vtkPolyData:
 
 
 def spike(height: float = 1.7, radius: float = 1.0, sides: int = 4) -> vtkPolyData:
-    """A pyramid that points along x."""
+    """Return a pyramid that points along the X axis."""
     source = vtkConeSource()
     source.SetHeight(height)
     source.SetRadius(radius)
@@ -100,12 +100,12 @@ def spike(height: float = 1.7, radius: float = 1.0, sides: int = 4) -> vtkPolyDa
 
 
 def pyramid() -> vtkPolyData:
-    """A pyramid that stands upright."""
+    """Return an upright pyramid."""
     return _with_normals(_moved(spike(1.75, 1.18), turn=(-90.0, 0.0, 1.0, 0.0), by=(0, 0, 0.15)))
 
 
 def cube(size: float = 1.45) -> vtkPolyData:
-    """Six faces, turned a little, so that two of them are seen."""
+    """Return a cube that is rotated slightly, so that two of its sides are visible."""
     source = vtkCubeSource()
     source.SetXLength(size)
     source.SetYLength(size)
@@ -115,7 +115,7 @@ def cube(size: float = 1.45) -> vtkPolyData:
 
 
 def torus(hole: float, thick: float, detail: int, *, upright: bool) -> vtkPolyData:
-    """A ring: lying, or upright with its hole along x."""
+    """Return a torus that lies flat or, if ``upright``, has its hole along the X axis."""
     shape = vtkParametricTorus()
     shape.SetRingRadius(hole)
     shape.SetCrossSectionRadius(thick)
@@ -131,7 +131,7 @@ def torus(hole: float, thick: float, detail: int, *, upright: bool) -> vtkPolyDa
 
 
 def ringed_ball() -> vtkPolyData:
-    """A ball in a ring: the one that speaks to people."""
+    """Return a sphere inside a ring, the shape of the communication agent."""
     both = vtkAppendPolyData()
     both.AddInputData(_moved(sphere(18), scale=(0.62, 0.62, 0.62)))
     both.AddInputData(torus(1.0, 0.17, 28, upright=False))
@@ -139,7 +139,7 @@ def ringed_ball() -> vtkPolyData:
 
 
 def pair(detail: int) -> vtkPolyData:
-    """Two small balls, one behind the other."""
+    """Return two small spheres, one behind the other."""
     both = vtkAppendPolyData()
     for x in (-0.75, 0.75):
         both.AddInputData(_moved(sphere(detail), scale=(0.72, 0.72, 0.72), by=(x, 0.0, 0.0)))
@@ -147,7 +147,7 @@ def pair(detail: int) -> vtkPolyData:
 
 
 def prism(sides: int, height: float, bevel: float = 0.14) -> vtkPolyData:
-    """A flat prism that stands on z = 0, its upper edge bevelled."""
+    """Return a flat prism with its base at z = 0 and a bevelled top edge."""
     points, faces = vtkPoints(), vtkCellArray()
     for z, radius in ((0.0, 1.0), (height - bevel, 1.0), (height, 1.0 - bevel)):
         for k in range(sides):
@@ -165,7 +165,7 @@ def prism(sides: int, height: float, bevel: float = 0.14) -> vtkPolyData:
 
 
 def cross() -> vtkPolyData:
-    """Three bars at right angles: an X from wherever it is seen."""
+    """Return three perpendicular bars, which look like an X from any direction."""
     both = vtkAppendPolyData()
     for lengths in ((2.0, 0.42, 0.42), (0.42, 2.0, 0.42), (0.42, 0.42, 2.0)):
         bar = vtkCubeSource()
@@ -179,17 +179,17 @@ def cross() -> vtkPolyData:
 
 
 def agents(*, plain: bool) -> list[vtkPolyData]:
-    """Bodies in the order of ``palette.ROLES``; ``plain`` ones are less round."""
+    """Return the agent meshes in the order of ``palette.ROLES``. ``plain`` uses fewer polygons."""
     return [sphere(20 if plain else 32), octahedron(), pyramid(), cube(), ringed_ball()]
 
 
 def services() -> list[vtkPolyData]:
-    """A service, and somebody who only calls."""
+    """Return the meshes of a service and of an external caller."""
     return [prism(6, 0.42), prism(28, 0.24)]
 
 
 def actuator() -> vtkPolyData:
-    """Two pyramids, foot to foot."""
+    """Return the actuator's mesh: two pyramids joined at their bases."""
     both = vtkAppendPolyData()
     for turn in (-90.0, 90.0):
         half = _moved(spike(1.5, 0.8, 6), by=(0.75, 0.0, 0.0))
@@ -198,9 +198,9 @@ def actuator() -> vtkPolyData:
 
 
 def heads(*, plain: bool) -> list[vtkPolyData]:
-    """Messages by kind, then what else flies or hovers: cross, plate, spike, actuator.
+    """Return the message meshes by kind, followed by the cross, plate, spike and actuator meshes.
 
-    Those of which there are many are less round where they are ``plain``.
+    With ``plain``, the most frequently drawn meshes use fewer polygons.
     """
     return [
         sphere(9 if plain else 14),

@@ -1,4 +1,4 @@
-"""What stands: agents with their crowns and gauges, services with their state, the actuator (pure)."""
+"""Drawing of the stationary objects: agents and their gauges, services and the actuator. No I/O."""
 
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
@@ -28,32 +28,32 @@ from controlroom.window.scene.votes import Tally
 from engine.stream.state import AgentRow, Health, ServiceRow
 
 GAUGES = ((0.84, 0.94), (1.0, 1.18))
-"""Radii of the gauges of prepares and commits, for a body of ``GAUGE_BODY``."""
+"""Inner and outer radii of the prepare and commit gauges, for an agent of radius ``GAUGE_BODY``."""
 GAUGE_BODY = 0.5
 FEW = 14
-"""Agents that glow at full strength."""
+"""Number of agents up to which their halos are drawn at full brightness."""
 SERVICE_TALL = 0.42
-"""Height of a service's body, in its radii; see ``shapes``."""
+"""Height of a service's mesh as a multiple of its radius (see ``shapes``)."""
 SPIKE, BIPYRAMID = 8, 9
-"""Shapes of heads, see ``shapes.heads``."""
+"""Indexes into ``shapes.heads``."""
 Dim = Callable[[str], float]
-"""How much of a thing is shown, by its id: 1, or less while others are in focus."""
+"""Callback that returns an object's opacity factor by ID: 1, or less if others are in focus."""
 
 
 class Kept(NamedTuple):
-    """What of the agents stays the same from frame to frame, to be put down again."""
+    """The agents' halos, markers and rings, cached for reuse across frames."""
 
     halos: tuple[Floats, Bytes, Floats]
-    """Places, colours and sizes of splats."""
+    """Positions, colours and sizes of the halo splats."""
     heads: tuple[Floats, Bytes, Floats, Bytes]
-    """Places, colours, sizes and shapes of what they wear."""
+    """Positions, colours, sizes and shapes of the markers above the agents."""
     bands: Table
 
 
 def agents(
     plan: Seats, at: Floats, rows: Mapping[str, AgentRow], outside: Floats, bodies: Points, dim: Dim
 ) -> Kept:
-    """Every agent: its body by role, a halo, a crown for the primary, a cross where it is down."""
+    """Draw each agent with its role's shape and a halo, plus a crown if primary or a cross if down."""
     n = len(plan.ids)
     bands, worn = Bands(), Points(512)
     shown = np.array([dim(f"agent:{agent}") for agent in plan.ids])
@@ -70,7 +70,7 @@ def agents(
             _crown(at[i], plan.size, bands, worn)
     tint = (colours * (0.25 + 0.75 * shown[:, None])).astype(np.uint8)
     bodies.put(at, shaded(tint, np.ones(n)), plan.size, plan.shapes)
-    # Light adds up where many sit close together.
+    # Blending is additive, so dim the halos when many agents are close together.
     glow = 0.16 * min(1.0, max(0.1, FEW / max(1, n)))
     halos = (at, shaded(tint, glow * shown), np.full(n, 1.55 * plan.size))
     some = slice(worn.count)
@@ -79,7 +79,7 @@ def agents(
 
 
 def _crown(at: Floats, size: float, bands: Bands, heads: Points) -> None:
-    """A gold ring with spikes above the head."""
+    """Draw the primary's crown: a gold ring with spikes above the agent."""
     size = max(size, 0.3)
     middle = lifted(at, 1.45 * size)[0]
     bands.ring(middle, (0.62 * size, 0.86 * size), GOLD, 0.95)
@@ -90,7 +90,7 @@ def _crown(at: Floats, size: float, bands: Bands, heads: Points) -> None:
 
 
 def _cast_out(at: Floats, size: float, bands: Bands, heads: Points) -> None:
-    """A broken red ring around a convicted agent, and a cross above it."""
+    """Draw a dashed red ring around a quarantined agent, and a cross above it."""
     bands.ring(at, (1.75 * size, 1.95 * size), BAD, 0.95, facing=True, dashes=10)
     heads.put(lifted(at, 1.9 * size), rgba(BAD, 1.0)[None], 0.2, CROSS)
 
@@ -104,7 +104,7 @@ def gauges(
     bands: Bands,
     dim: Dim,
 ) -> None:
-    """What every replica has collected of the round on show; the notch is the quorum."""
+    """Draw the votes that each replica has collected in the displayed round. A notch marks the quorum."""
     n = len(plan.ids)
     if not n or not quorum:
         return
@@ -132,7 +132,7 @@ def gauges(
 
 
 def _shared(plan: Seats, tally: Tally | None, quorum: int, bands: Bands) -> None:
-    """With many agents: one gauge in the middle, of those that have a quorum of commits."""
+    """Draw central gauges for a large swarm, counting the agents with a prepare or commit quorum."""
     n = len(plan.ids)
     prepared = int((tally.prepares >= quorum).sum()) if tally else 0
     committed = int((tally.commits >= quorum).sum()) if tally else 0
@@ -150,7 +150,7 @@ def services(
     plan: Ground, rows: Mapping[str, ServiceRow], callers: set[str], bodies: Points, heads: Points,
     bands: Bands, dim: Dim,
 ) -> None:  # fmt: skip
-    """Every service: its body, and a ring whose dashes tell its state without its colour."""
+    """Draw each service with a ring whose dash pattern and colour both show its health."""
     colours = np.empty((len(plan.names), 4), np.uint8)
     for i, name in enumerate(plan.names):
         row = rows.get(name)
@@ -188,12 +188,12 @@ _SKIN = (62, 108, 184)
 
 
 def holds(it: Episode | None, t_s: float) -> bool:
-    """Whether the actuator is seen to hold a certificate."""
+    """Check whether the actuator is shown holding a certificate at ``t_s``."""
     return it is not None and it.carried_s <= t_s < min(it.struck_s, it.closed_s)
 
 
 def actuator(holding: bool, heads: Points, splats: Points) -> None:
-    """The one that acts: gold while it holds a certificate."""
+    """Draw the actuator, in gold while it holds a certificate."""
     hue = GOLD if holding else _STEEL
     heads.put(ACTUATOR[None], rgba(hue, 1.0)[None], 0.36, BIPYRAMID, (1.0, 0.0, 0.0))
     if holding:
@@ -201,7 +201,7 @@ def actuator(holding: bool, heads: Points, splats: Points) -> None:
 
 
 def actuator_rings(holding: bool, frozen: bool, bands: Bands) -> None:
-    """A ring around it, and two more that bar it while automation is frozen."""
+    """Draw a ring around the actuator, and two more rings while automation is frozen."""
     hue = GOLD if holding else _STEEL
     bands.ring(ACTUATOR, (0.52, 0.56), hue, 0.8 if holding else 0.35)
     if frozen:
@@ -216,7 +216,7 @@ _STEEL = (150, 168, 200)
 def table(
     plan: Seats, turn: float, outside: Floats, at: Floats, lines: Lines, bands: Bands
 ) -> None:
-    """The council's ring, and a broken line from each empty seat to whom it belonged."""
+    """Draw the agents' ring, and a dashed line from each quarantined agent to its empty seat."""
     reach = float(plan.radius.min()) if len(plan.ids) else 0.0
     if not reach:
         return

@@ -1,7 +1,8 @@
-"""Calls between services: how many, how slow, how many fail (pure).
+"""Animation of the traffic between services as beads that move along the links. No I/O.
 
-A bead stands for a share of a link's requests, not for one: how many beads a link has follows its
-rate, how long they take its latency, how many are broken its errors. The legend says so.
+A bead represents a fraction of a link's requests, not a single request. The number of beads shows
+the request rate, their travel time shows the latency, and the fraction of broken beads shows the
+error rate. The legend explains this.
 """
 
 import math
@@ -24,36 +25,36 @@ _BEAD_COLOUR = (132, 178, 240)
 
 
 def beads_of(rate: float) -> int:
-    """Beads on a link at ``rate`` requests a second: 0 for none, then the more the slower."""
+    """Return the number of beads for ``rate`` requests per second: 0 if idle, otherwise logarithmic."""
     return 0 if rate <= 0.05 else min(MOST_BEADS, round(2 + 5.2 * math.log10(1 + rate)))
 
 
 def crossing_s(mean_ms: float) -> float:
-    """How long a bead takes, in steps of a quarter of a second: it does not jump at every reading."""
+    """Return a bead's travel time, rounded to 0.25 s so that it does not change with every sample."""
     return min(6.0, round(4 * (1.4 + 0.9 * math.log10(1 + max(0.0, mean_ms)))) / 4)
 
 
 def colour_of(errors: float) -> tuple[int, int, int]:
-    """The colour of a link that loses a share of its requests."""
+    """Return the colour of a link with the error rate ``errors``."""
     return BAD if errors >= 0.1 else WARN if errors >= 0.02 else LINE
 
 
 class Beads(NamedTuple):
-    """The beads of all links, as long as no link has anything new to say."""
+    """The beads of all links, cached until a link's metrics change."""
 
     which: Numbers
-    """The link of each bead."""
+    """The index of each bead's link."""
     phase: Floats
-    """Where on its way each begins, as a share."""
+    """Each bead's starting position, as a fraction of its link."""
     takes_s: Floats
     broken: Mask
     shown: Floats
     left: int
-    """Beads for which there was no room."""
+    """Number of beads omitted because of the total limit."""
 
 
 def beads(plan: Ground, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
-    """The beads that ``links`` ask for; ``dim`` holds back those of each link."""
+    """Compute the beads for the metrics in ``links``. ``dim`` is each link's opacity factor."""
     rows = [links.get(f"{caller}>{callee}") for caller, callee in plan.links]
     counts = np.array([beads_of(row.rate) if row else 0 for row in rows], np.int64)
     shown = np.minimum(counts, max(1, TOTAL_BEADS // max(1, len(rows))))
@@ -61,7 +62,7 @@ def beads(plan: Ground, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
     number = np.arange(len(which)) - np.repeat(np.cumsum(shown) - shown, shown)
     takes = np.array([crossing_s(row.mean_ms or row.p95_ms) if row else 1.0 for row in rows])
     errors = np.array([row.errors if row else 0.0 for row in rows])[which]
-    # Spread over the beads of a link, so that half of them broken looks like half.
+    # Spread the failures evenly over a link's beads, so that the error rate is easy to judge.
     broken = np.floor((number + 1) * errors) > np.floor(number * errors)
     phase = number / np.maximum(1, shown[which]) + which * 0.618
     return Beads(which, phase, takes[which], broken, dim[which], int((counts - shown).sum()))
@@ -70,7 +71,7 @@ def beads(plan: Ground, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
 def draw(
     plan: Ground, found: Beads, t_s: float, splats: Points, heads: Points, *, still: bool
 ) -> None:
-    """Draw the beads; those that fail are crosses beside their colour, reduced motion holds all."""
+    """Draw the beads, with failures as red crosses. In reduced-motion mode the beads do not move."""
     if not len(found.which):
         return
     u = (found.phase + (0.0 if still else t_s / found.takes_s)) % 1.0
@@ -88,7 +89,7 @@ def draw(
 
 
 def ways(plan: Ground, links: Mapping[str, LinkRow], lines: Lines, dim: Floats) -> None:
-    """Draw the links themselves."""
+    """Draw the curves of the links."""
     if not len(plan.links):
         return
     rows = [links.get(f"{caller}>{callee}") for caller, callee in plan.links]
@@ -110,7 +111,7 @@ def _weight(row: LinkRow | None) -> float:
 
 
 def _on(plan: Ground, which: Numbers, u: Floats) -> Floats:
-    """Places on the curves of links ``which`` at shares ``u`` of their ways."""
+    """Return the points at the fractions ``u`` along the curves of the links ``which``."""
     steps = plan.curves.shape[1] - 1
     at = np.minimum(u * steps, steps - 1e-6)
     low = at.astype(np.int64)

@@ -1,7 +1,7 @@
-"""Gauges of votes: what each replica has collected, against the real quorum (pure).
+"""Vote counts for the gauges: the votes that each replica has collected towards the quorum. No I/O.
 
-Only what its receiver took counts, plus its own word once it has spoken, and only for one digest:
-what contradicts it is shown from the other end.
+A replica's count includes the votes that it accepted and its own vote once sent, all for one
+digest. Votes for another digest are drawn from the other end of the gauge.
 """
 
 from typing import NamedTuple
@@ -14,33 +14,33 @@ from controlroom.window.scene.palette import KIND_NAMES
 
 PRE_PREPARE, PREPARE, COMMIT = (KIND_NAMES.index(n) for n in ("pre-prepare", "prepare", "commit"))
 HOLD_S = 2.4
-"""A round stays on the gauges for so long at most, while others are waiting."""
+"""Maximum time for which the gauges show one round while other rounds are waiting."""
 LINGER_S = 0.4
-"""A full gauge is seen for so long."""
+"""How long a full gauge stays visible."""
 LOOK_BACK_S = 9.0
 _ENOUGH = 40_000
-"""Rows that are looked at; a swarm that sends more in these seconds is counted by its newest."""
+"""Maximum number of rows examined. If the look-back window has more, only the newest are counted."""
 
 
 class Tally(NamedTuple):
-    """The votes of one round as every replica sees them at one moment."""
+    """The vote counts of one round at every replica, at one moment."""
 
     view: int
     sequence_number: int
     prepares: Numbers
-    """For each agent, distinct members whose PREPARE or PRE-PREPARE it has, its own included."""
+    """For each agent, the number of members (itself included) whose PREPARE or PRE-PREPARE it has."""
     commits: Numbers
     against: Numbers
-    """Members whose vote it has for another digest."""
+    """For each agent, the number of members from which it has a vote for a different digest."""
     began_s: float
     more: int
-    """Rounds that are under way besides."""
+    """Number of other rounds in progress."""
     took_ms: float
-    """Real time from the first to the last message of the round that is known."""
+    """The round's real duration, taken as the longest latency among its known messages."""
 
 
 def tally(messages: Messages, members: int, t_s: float) -> Tally | None:
-    """The round that the gauges show at ``t_s``: the oldest one that is still on screen."""
+    """Return the tally that the gauges show at ``t_s``: that of the oldest round still visible."""
     rows = messages.votes(t_s - LOOK_BACK_S, t_s)
     if len(rows.number) > _ENOUGH:
         rows = rows.where(np.arange(len(rows.number) - _ENOUGH, len(rows.number)))
@@ -81,7 +81,7 @@ def _count(rows: Rows, members: int, t_s: float, began_s: float, more: int) -> T
 
 
 def _distinct(rows: Rows, chosen: Mask, heard: Mask, members: int, t_s: float) -> Numbers:
-    """For each agent, how many members' votes it has; a folded row stands for its records."""
+    """Count the distinct voters at each agent. An aggregate row counts once per record."""
     got = chosen & heard
     single = got & (rows.records == 1)
     pairs = np.unique(rows.receiver[single].astype(np.int64) * members + rows.sender[single])
@@ -99,7 +99,7 @@ def _against(rows: Rows, chosen: Mask, members: int) -> Numbers:
 
 
 def same(one: Tally, other: Tally) -> bool:
-    """Whether two tallies say the same."""
+    """Check whether two tallies have the same round and the same counts."""
     return (
         (one.view, one.sequence_number, one.began_s, one.more)
         == (other.view, other.sequence_number, other.began_s, other.more)
