@@ -1,6 +1,7 @@
-"""Detection over a whole system: which of its services broke, from all that it tells (pure).
+"""Anomaly detection: finds the failing services from metrics, traces and logs. No I/O.
 
-Metrics (``crowd``), requests (``requests``) and logs (``log_surges``) each say how much more likely
-"broken" is than habit, in nats, summed while it lasts; ``incidents`` puts together what belongs
-together. Judges of single numbers are in ``engine.senses``; what broke is for ``engine.diagnosis``.
+Metrics (``crowd``), requests (``requests``) and logs (``log_surges``) each give a score: the
+log-likelihood ratio, in nats, of "failing" against the baseline, summed over time. ``incidents``
+groups related anomalies. Statistics for single series are in ``engine.senses``, and root cause
+analysis is in ``engine.diagnosis``.
 """

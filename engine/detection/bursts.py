@@ -1,36 +1,39 @@
-"""How long what goes wrong usually does so before it is well again by itself (pure).
+"""Learned distribution of how long error bursts last before they end on their own. No I/O.
 
-In many healthy systems requests fail in bursts: for a minute every one of a kind, then none. Within
-such a burst the next failure is no news, and only what outlasts the bursts of the past is. So the
-share of bursts that went on is learnt for each length, from all of a system's rows of one kind.
+In many healthy systems requests fail in bursts: all requests of one type fail for a minute, then
+none. Only a burst that outlasts earlier ones is evidence of a fault. For each length, the share of
+bursts that continued is learned from all series of one type.
 """
 
 from math import exp, log
 
 MOST_OF_BIN = 2.5
-"""Nats that one bin, or one step of metrics, can add: no fewer than five bins in a row make an alarm.
-What happens within one comes from one cause more often than not. It is also what a bin says while
-nothing is known of a habit, which weighs as much as one bin, or one burst, that is known."""
+"""Maximum score, in nats, that one time bin or metric step adds; an alarm needs five in a row.
+
+Failures within one bin usually share a cause. This is also the score of a bin before a baseline
+exists; that prior weighs as much as one observed bin or burst.
+"""
 LONGEST = 120
-"""Bins, half an hour at the least: what lasts longer is neither burst nor incident, but habit."""
+"""Number of time bins (at least half an hour) after which an anomaly becomes the new baseline."""
 MEMORY = 4_000.0
-"""Bursts, trials, bins or entries of one kind, after which the oldest count half."""
+"""Number of bursts, observations, bins or requests after which the learned counts are halved."""
 
 
 class Bursts:
-    """The bursts of one kind of row that came and went, by their lengths in bins."""
+    """Histogram of the lengths, in time bins, of past error bursts of one signal type."""
 
     __slots__ = ("_over", "_reached")
 
     def __init__(self) -> None:
         self._reached = [0.0] * LONGEST
-        """How many lasted for at least one bin, two bins, and so on."""
+        """Number of bursts that lasted at least one bin, two bins, and so on."""
         self._over: list[int] = []
 
     def news(self, length: int) -> float:
-        """Nats that it says at most that one has lasted for so many bins, not one less.
+        """Return the maximum score, in nats, for a burst that has continued into bin ``length``.
 
-        Before anything is known of bursts, each bin says as much; one burst outweighs that.
+        Until a burst has been observed, every bin gets the same score. One observed burst outweighs
+        that prior.
         """
         if not 1 < length <= LONGEST:
             return MOST_OF_BIN
@@ -38,11 +41,11 @@ class Bursts:
         return min(MOST_OF_BIN, -log((now + exp(-MOST_OF_BIN)) / (before + 1.0)))
 
     def end(self, length: int) -> None:
-        """One was over after so many bins; counts from the next ``learn`` on."""
+        """Record that a burst ended after ``length`` bins. Takes effect at the next ``learn``."""
         self._over.append(min(length, LONGEST))
 
     def learn(self) -> None:
-        """Count those that ended, so that their order within a bin means nothing."""
+        """Add all ended bursts to the histogram at once, so their order within a bin has no effect."""
         for length in self._over:
             for place in range(length):
                 self._reached[place] += 1.0

@@ -1,18 +1,22 @@
-"""Many signals at once: which services leave their habit and stay out, judged beside their like (pure).
+"""Multivariate detection of services whose metrics leave their baseline and stay out. No I/O.
 
-One step, one row of all signals, vectorised. A signal is compared with the median of its last hour
-of steps on a scale that is linear near nothing and logarithmic beyond (inverse hyperbolic sine,
-Burbidge et al. 1988), so that a call that takes fifty times as long is fifty times, whatever its
-unit. Its spread is of the inner four fifths, so that an incident of an hour ago does not hide
-today's, and is lent to by all signals of the same metric, so that little history of each is a lot
-of all (pooling: Efron & Morris 1975). What a signal says is a likelihood ratio of two heavy-tailed
-laws (Student's t with two degrees), the habit's and one ten times as wide. Time, failures, what is
-used up and what is asked are different witnesses of one service: the loudest speaks, and each other
-adds what it says beyond the odds that it would show. The sum of a step is bounded and summed over
-the steps like Page's cumulative sum (1954), so that one wild step is nothing, however many signals
-are wild in it, and what stays speaks. Time, failures and what is used up count upwards, availability
-and traffic downwards (that more is asked is nobody's fault, and whom it hurts shows it otherwise),
-everything else both ways.
+Each step scores one row of all signals, vectorised:
+
+- A signal is compared with the median of its last hour of steps. The scale is linear near zero and
+  logarithmic beyond (inverse hyperbolic sine, Burbidge et al. 1988), so a fiftyfold increase scores
+  the same in any unit.
+- The spread comes from the inner 80 % of values, so an earlier incident does not hide a new one. It
+  is pooled over all signals of the same metric, so a short history is enough (Efron & Morris 1975).
+- A signal's score is the likelihood ratio of two heavy-tailed distributions (Student's t, two
+  degrees of freedom): the baseline and one ten times as wide.
+- Latency, failures, resource usage and traffic are separate evidence about a service. The highest
+  score counts in full; the others count with a penalty.
+- The score of a step is capped and accumulated (CUSUM, Page 1954). A single extreme step is
+  ignored, however many signals it affects, and a lasting deviation is reported.
+
+Latency, failures and resource usage count when they rise, availability and traffic when they fall,
+and everything else in both directions. More traffic is not a fault; any damage shows in other
+metrics.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -30,49 +34,49 @@ from engine.senses.sample import NORMAL_MAD, is_sample
 Floats = NDArray[np.float64]
 
 STEPS = 60
-"""Past that is habit."""
+"""Number of past steps that form the baseline."""
 WARM_UP = 32
-"""Steps before anything is said; judged, and not said, is from ``LEARNT`` on."""
+"""Number of steps before outliers are reported. Scoring starts after ``LEARNT`` steps."""
 LEARNT = 24
 DELAY = 3
-"""The newest steps are judged and not yet habit."""
+"""Number of most recent steps that are scored but excluded from the baseline."""
 LINEAR_SHARE, LINEAR_RANGE = 0.1, 0.02
-"""Of the median, and of what the inner four fifths reach: below these sizes the scale is linear."""
+"""Fractions of the median and of the typical magnitude below which the scale is linear."""
 LEAST_SPREAD = 0.2
-"""On that scale: a change by a fifth does not matter to anybody."""
+"""Minimum spread on the transformed scale, so that a change of 20 % is not an anomaly."""
 LENT = 0.5
-"""Weight of the squared spread of like signals in a signal's own."""
+"""Weight with which the pooled variance of a metric is added to each signal's own variance."""
 INNER = 0.8
 _NORMAL_INNER = 1.2816
 WIDER = 10.0
-"""How many times wider than habit values are spread where something is broken."""
+"""Assumed spread of a failing service's values, as a multiple of the baseline spread."""
 MOST_AGAINST_STEP = 4.0
 OTHER_WITNESS = float(np.log(2.0))
-"""Nats less: what is broken shows in any further kind of measure as often as not."""
+"""Penalty, in nats, for each further type of measure: a fault shows in one half of the time."""
 DEPENDENCE = 1.0 / 3.0
-"""The signals of one service move together: ``n`` of them are as many looks as ``n`` to this power."""
+"""A service's signals are correlated: ``n`` signals count as ``n ** DEPENDENCE`` independent tests."""
 MOST_NATS = 40.0
 _TINY = 1e-300
 
 
 @dataclass(frozen=True, slots=True)
 class Standout:
-    """One service that stands out now."""
+    """A service whose metrics currently deviate from their baseline."""
 
     service: str
     metric: str
-    """The one of its metrics that is furthest off now."""
+    """The service's metric that currently deviates most."""
     nats: float
-    """How much more "broken" explains its last steps than habit does; 0 to 40."""
+    """Anomaly score from 0 to 40: the log-likelihood ratio of "failing" against the baseline."""
     steps: int
-    """How many steps these are: Page's estimate of when it began."""
+    """Number of steps since the anomaly began (CUSUM estimate)."""
 
 
 class Crowd:
-    """All signals of one system; feed it the row of every step.
+    """Anomaly detector over all metrics of a system. Call ``step`` with each row of samples.
 
-    ``calls`` are (caller, callee), as far as they are known: they say whose trouble the signal of
-    a call is.
+    ``calls`` lists the known (caller, callee) pairs. They decide which service a metric about a
+    call is attributed to.
     """
 
     def __init__(self, services: Sequence[str], calls: Iterable[tuple[str, str]] = ()) -> None:
@@ -88,21 +92,21 @@ class Crowd:
         self._families: dict[str, int] = {}
         self._values: Floats = np.full((STEPS + DELAY, 0), np.nan)
         self._told = np.zeros(0, dtype=bool)
-        """Which signals the newest row held."""
+        """Mask of the signals that were present in the latest row."""
         self._nats = np.zeros(len(self._services))
         self._lasted = np.zeros(len(self._services), dtype=np.int64)
         self.steps = 0
         self._sort()
 
     def step(self, row: Mapping[Signal, float]) -> list[Standout]:
-        """What stands out after this row, most first; empty while too little is known."""
+        """Score one row of samples and return the outliers, highest first; none during warm-up."""
         new = [it for it in row if it not in self._signals and it[0] in self._places]
         if new:
             self._meet(new)
         came = [place for place in map(self._signals.get, row) if place is not None]
         self._told[:] = False
         self._told[came] = True
-        # Each signal has a past of its own, so that what comes seldom, or late, is judged by as much.
+        # Each signal has its own history, so rare or late signals get a baseline of the same size.
         moved = slice(None) if self._told.all() else came
         self._values[:-1, moved] = self._values[1:, moved]
         self._values[-1, came] = [
@@ -115,14 +119,14 @@ class Crowd:
             return []
         together, loudest = self._of_services(self._says())
         gain = np.clip(together - self._looks, -MOST_AGAINST_STEP, MOST_OF_BIN)
-        # Who told nothing this time is neither fine nor broken.
+        # The score of a service without samples in this row stays unchanged.
         gain = np.where(loudest < 0, 0.0, gain)
         self._nats = np.clip(self._nats + gain, 0.0, MOST_NATS)
         self._lasted = np.where(self._nats > 0.0, self._lasted + 1, 0)
         return self._standouts(loudest) if self.steps > WARM_UP else []
 
     def _meet(self, new: Sequence[Signal]) -> None:
-        """Make room for all new signals of a row at once: each time everything is copied."""
+        """Add columns for all new signals of a row at once, because each resize copies the arrays."""
         for signal in new:
             self._signals[signal] = len(self._names)
             self._names.append(signal[1])
@@ -135,7 +139,7 @@ class Crowd:
         self._sort()
 
     def _sort(self) -> None:
-        """What follows from which signals there are."""
+        """Rebuild the lookup arrays that depend on the set of signals."""
         measures = [view.family.measure for view in self._seen]
         up = {Measure.LATENCY, Measure.FAILURES, Measure.RESOURCE}
         down = {Measure.AVAILABILITY, Measure.TRAFFIC}
@@ -144,7 +148,8 @@ class Crowd:
             [self._families[view.family.name] for view in self._seen], dtype=np.int64
         )
         inward = {view.subject for view in self._seen if not view.family.outward}
-        # What is measured where calls leave tells of others, whoever has signals of its own.
+        # Ignore client-side metrics if the service has metrics of its own: they describe its
+        # callees.
         self._subject_of = np.array(
             [
                 -1
@@ -164,7 +169,7 @@ class Crowd:
         self._looks = DEPENDENCE * np.log(np.maximum(counted, 1))
 
     def _says(self) -> Floats:
-        """For each signal the logarithm of the likelihood ratio of its newest sample; NaN without."""
+        """Return the log-likelihood ratio of each signal's latest sample, or NaN if it has none."""
         past = self._values[:-DELAY]
         counted = np.isfinite(past).sum(0)
         ordered = np.sort(past, axis=0)
@@ -187,7 +192,7 @@ class Crowd:
         return np.asarray(1.5 * (np.log1p(square) - np.log1p(square / WIDER**2)) - np.log(WIDER))
 
     def _of_families(self, spread: Floats) -> Floats:
-        """For each signal the median spread of all signals of its metric."""
+        """Return, for each signal, the median spread of all signals of the same metric."""
         lent = np.zeros(len(self._families))
         for family in range(len(self._families)):
             members = spread[self._family_of == family]
@@ -196,13 +201,13 @@ class Crowd:
         return np.asarray(lent[self._family_of])
 
     def _of_services(self, says: Floats) -> tuple[Floats, NDArray[np.int64]]:
-        """For each service what its signals say together, and which is the loudest (-1: it has none).
+        """Return each service's combined score and the index of its top signal (-1 if it has none).
 
-        Signals of one kind of measure are one witness, of which the loudest speaks.
+        Among signals of the same type of measure, only the highest score counts.
         """
         order = np.argsort(says, kind="stable")
         order = order[(self._subject_of[order] >= 0) & np.isfinite(says[order])]
-        # The last one written is the largest.
+        # The scores are sorted, so the last assignment leaves the maximum.
         of_kind = np.full(len(self._service_of_kind), -np.inf)
         of_kind[self._kind_of[order]] = says[order]
         best = np.full(len(self._services), -MOST_AGAINST_STEP)
@@ -229,7 +234,7 @@ class Crowd:
 
 
 def _reach(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
-    """How far from nothing usual values are; of what is nothing most of the time, how far any is."""
+    """Return each signal's typical absolute value, or its largest if the signal is mostly zero."""
     low, high = _quantile(ordered, counted, 1.0 - INNER), _quantile(ordered, counted, INNER)
     usual = np.maximum(np.abs(low), np.abs(high))
     any_at_all = np.maximum(np.abs(ordered[0]), np.abs(_quantile(ordered, counted, 1.0)))
@@ -237,7 +242,7 @@ def _reach(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
 
 
 def _quantile(ordered: Floats, counted: NDArray[np.int64], share: float) -> Floats:
-    """Of each column over what is there, by linear interpolation: sorting puts the gaps last."""
+    """Return each column's quantile by linear interpolation, ignoring gaps (which sort last)."""
     columns = np.arange(ordered.shape[1])
     place = share * np.maximum(counted - 1, 0)
     below = np.floor(place).astype(np.int64)

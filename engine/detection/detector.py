@@ -1,7 +1,7 @@
-"""One detector over all that a system tells: metrics of any name, spans and log lines (pure).
+"""Anomaly detector over all telemetry of a system: metrics, spans and log lines. No I/O.
 
-Live and recorded, it reads along with a history. It says which signs of trouble there are, and how sure they
-are; whether that opens an incident is for whoever asks.
+The detector subscribes to a ``History``, live or replayed. It reports anomalies with their scores;
+the caller decides whether to open an incident.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,44 +22,47 @@ if TYPE_CHECKING:
     from engine.detection.gathering import Signal
 
 CROWD_NATS = 7.0
-"""Of the metrics of a service, three steps at the least. Passed 0.005 times a service-day on the
-pasts of another system's recordings, as 6 nats are; 5 nats 0.02 times (``docs/detection.md``)."""
+"""Score at which a service's metrics count as anomalous. Reaching it takes at least three steps.
+
+On the pre-fault periods of another system's recordings, thresholds of 7 and 6 nats were exceeded
+0.005 times per service-day, and 5 nats 0.02 times (``docs/detection.md``).
+"""
 
 LEAST_STEP_S = BIN_S
-"""Metrics that come more often are looked at so often: what lasts for seconds is for quicker senses."""
+"""Minimum interval between scored samples. Faster detectors cover faults that last only seconds."""
 NEARLY = 0.75
 
 
 class Sign(NamedTuple):
-    """Something that speaks for trouble at one service."""
+    """An anomaly detected in one service."""
 
     service: str
     signal: str
-    """A metric's name, or in words what goes wrong."""
+    """The metric name, or a short description of the symptom."""
     nats: float
-    """How much more "broken" explains it than habit does."""
+    """Anomaly score: the log-likelihood ratio of "failing" against the baseline."""
     since_s: float
-    """When it began, as far as can be told."""
+    """Estimated start time of the anomaly."""
     detail: str = ""
-    """Tells signs of one kind apart."""
+    """Distinguishes anomalies with the same ``signal``."""
     strength: float = 1.0
-    """Of its nats, in those from which on a sign of its kind counts."""
+    """The score divided by the reporting threshold for this type of anomaly."""
 
 
 class Choice(Protocol):
-    """Chooses among the samples of metrics, and how each is judged."""
+    """Filter that selects and adjusts metric samples before they are scored."""
 
     def wants(self, metric: str) -> bool:
-        """Whether a metric of this name is judged at all."""
+        """Check whether the metric with this name should be scored."""
         ...
 
     def of(self, point: Point, *, is_rate: bool) -> Point | None:
-        """The sample as it is to be judged; ``is_rate`` says that it was counted, and is a second's."""
+        """Return the sample to score, or None. ``is_rate`` marks a counter's per-second rate."""
         ...
 
 
 class Detector:
-    """Everything that one system tells, judged together."""
+    """Detects anomalies in the metrics, spans and logs of one system."""
 
     def __init__(
         self,
@@ -69,10 +72,10 @@ class Detector:
         choice: Choice | None = None,
         enough: float = 1.0,
     ) -> None:
-        """``step_s`` is how often metrics come, and ``calls`` are (caller, callee) where known.
+        """Create a detector for metrics that arrive every ``step_s`` seconds.
 
-        Without a ``choice``, all metrics are judged as they are. ``enough`` is the strength from
-        which on a sign is told.
+        ``calls`` lists the known (caller, callee) pairs. Without ``choice``, all metrics are scored
+        unchanged. ``enough`` is the minimum ``strength`` of a reported anomaly.
         """
         self._enough = enough
         self._step_s = max(step_s, LEAST_STEP_S)
@@ -81,27 +84,27 @@ class Detector:
         self._rates = Rates()
         self._choice = choice
         self._taken_s: dict[Signal, float] = {}
-        """When the last sample of each signal was taken."""
+        """Timestamp of the last accepted sample of each signal."""
         self._overflowed = 0
         self.follow(services, calls)
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Watch these from now on; what metrics usually are is learnt anew."""
+        """Switch to monitoring these services, and reset the metric baselines."""
         self._services = frozenset(services)
         self._metrics = MetricGroups(services, calls, self._step_s)
 
     @property
     def dropped(self) -> int:
-        """Spans, lines and samples that were too many, or of too many kinds."""
+        """Number of spans, log lines and samples dropped because of volume or cardinality limits."""
         found = self._requests.dropped + self._surges.dropped + self._rows.dropped
         return found + self._metrics.dropped + self._overflowed
 
     def read_along(self, history: History) -> None:
-        """Judge all that ``history`` takes in from now on, by its templates and its joined spans."""
+        """Subscribe to the samples, log templates and joined spans that ``history`` receives."""
         history.tell(Reader(self._take_sample, self._surges.count, self._requests))
 
     def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
-        """Without a history: take one record in, or a log line that came so many times."""
+        """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
         if isinstance(record, Span):
             self._requests.add(record)
         elif isinstance(record, LogRecord):
@@ -119,7 +122,7 @@ class Detector:
             self._metrics.add(rated.t, (rated.service, rated.metric), rated.value)
 
     def _is_due(self, point: Point) -> bool:
-        """Whether the signal's last sample is a step old; clocks and scrapers are not quite regular."""
+        """Check whether about one step has passed since the signal's last sample, allowing for jitter."""
         signal = (point.service, point.metric)
         last_s = self._taken_s.get(signal)
         if last_s is None and len(self._taken_s) >= MOST_SIGNALS:
@@ -131,27 +134,27 @@ class Detector:
         return True
 
     def metrics_judged(self, most: int | None = None) -> Iterator[Judged]:
-        """What stands out in the rows of samples that have come to be whole, at most so many parts."""
+        """Score the completed rows of samples and yield at most ``most`` results, one per group and row."""
         return self._metrics.judged(most)
 
     def metrics_off(self) -> Iterator[Sign]:
-        """Services whose metrics are off, row by row."""
+        """Yield an anomaly for each service whose metrics exceed the threshold, row by row."""
         for judged in self.metrics_judged():
             for found in judged.standouts:
                 if found.nats >= self._enough * CROWD_NATS:
                     yield self.sign_of(found, judged.at_s)
 
     def sign_of(self, found: Standout, row_s: float) -> Sign:
-        """A service that stands out in a row of samples, as a sign of trouble."""
-        # A sample speaks of the step before it: on average trouble began in its middle.
+        """Convert an outlier in the row at time ``row_s`` to an anomaly."""
+        # A sample covers the preceding step, so on average the anomaly began in its middle.
         since_s = row_s - (found.steps - 0.5) * self._step_s
         strength = found.nats / CROWD_NATS
         return Sign(found.service, found.metric, found.nats, since_s, strength=strength)
 
     def going_wrong(self, now_s: float) -> Iterator[Sign]:
-        """Services whose requests or logs go wrong now, surest first."""
+        """Yield the current anomalies in requests and logs, highest score first."""
         for row, nats, since_s in self._rows.broken(now_s):
-            # Spans and lines may name anybody; asked is about those who are watched.
+            # Spans and log lines can name any service. Report only monitored services.
             if row.service in self._services:
                 yield Sign(
                     row.service, row.signal, nats, since_s, row.other, strength=nats / THRESHOLD

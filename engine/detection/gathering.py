@@ -1,26 +1,26 @@
-"""Samples gathered to rows, one sample of each signal a row, whatever their phases (pure).
+"""Assembly of metric samples into rows with one sample per signal. No I/O.
 
-Scrapers ask their targets one after the other, exporters push when it suits them: samples of one
-step come in over a whole step, or all at once. A row ends of itself when a signal comes again. What
-such rows have in common is the core of the next: once that is there, nothing needs to be waited for.
+The samples of one step may arrive together or spread over the step, depending on the scraper or
+exporter. A row ends when a signal repeats. The signals common to recent rows are the "core": once
+they have all arrived, the next row is complete without further waiting.
 """
 
 from collections import deque
 
 Signal = tuple[str, str]
-"""Service and metric."""
+"""A (service, metric) pair."""
 Row = dict[Signal, float]
 
 PROMPT = 0.5
-"""Of a step: when most of the core came within it, samples are lost rather than under way."""
+"""If most core signals arrive within this fraction of a step, the rest are assumed lost."""
 NEARLY = 0.9
-"""Of the core, that is most of it."""
+"""Share of the core signals that completes a row whose samples arrived promptly."""
 REMEMBERED = 3
-"""Rows that ended of themselves, whose common signals are the core."""
+"""Number of recent rows (ended by a repeated signal) whose common signals form the core."""
 
 
 class Gathering:
-    """Gathers samples to rows; feed it samples in the order of time."""
+    """Assembles metric samples into rows. Samples must be added in time order."""
 
     def __init__(self, step_s: float) -> None:
         self._step_s = step_s
@@ -29,11 +29,11 @@ class Gathering:
         self._ended: deque[frozenset[Signal]] = deque(maxlen=REMEMBERED)
         self._core: frozenset[Signal] = frozenset()
         self._of_core = 0
-        """How many signals of the core are in the open row."""
+        """Number of core signals in the current row."""
         self._done: list[tuple[float, Row]] = []
 
     def add(self, at_s: float, signal: Signal, value: float) -> None:
-        """Take one sample in."""
+        """Add one sample to the current row, or start a new row if its signal repeats."""
         if signal in self._row:
             self._learn()
             self._close()
@@ -44,7 +44,7 @@ class Gathering:
         self._to_s = at_s
 
     def done(self) -> list[tuple[float, Row]]:
-        """The rows that are done and were not told yet, with the time of their first sample."""
+        """Return the rows completed since the last call, each with the time of its first sample."""
         is_prompt = self._to_s - self._from_s <= PROMPT * self._step_s
         wanted = len(self._core) * (NEARLY if is_prompt else 1.0)
         if self._core and self._of_core >= wanted:

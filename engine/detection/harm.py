@@ -1,8 +1,9 @@
-"""What of a metric is worth waking somebody for: lost time and failures, and enough of them (pure).
+"""Selection of the metrics that justify a page: latency, availability and failures. No I/O.
 
-What a service uses, and how much is asked of it, leaves its habit every night without anything being
-wrong: that helps to find a cause, and is warned of where it has a limit. Totals of time and of successes
-follow what is asked, too. And a few failures are nothing to a habit of none, though infinitely more.
+Resource usage and traffic leave their baseline every night on healthy systems. They are used for
+diagnosis, and for forecasts where there is a limit. Counters of time and of successes follow
+traffic, so they are ignored too. Failure counts get an offset, so that a few failures against a
+baseline of zero are not an anomaly.
 """
 
 import re
@@ -14,27 +15,27 @@ from engine.diagnosis.families import Measure, family
 from engine.telemetry.records import Point
 
 FEW_FAILURES = 10.0
-"""A step: so many matter to nobody, whatever was usual."""
+"""Number of failures per step that is negligible, whatever the baseline."""
 SMALL_SHARE = 0.05
 _SHARE = re.compile(r"ratio|share|rate|fraction|percent|pct", re.IGNORECASE)
 _UNIT = re.compile(r"(?<![a-z])(?:(?:milli)?seconds|(?:up)?time|ms)(?![a-z])", re.IGNORECASE)
-"""Words that stand in names of moments and ages as well as in those of delays."""
+"""Words that appear in the names of timestamps and ages as well as of latencies."""
 _HARM = frozenset({Measure.LATENCY, Measure.AVAILABILITY, Measure.FAILURES})
 
 
 class Harm:
-    """Keeps of the samples those that tell of harm; remembers what each name means."""
+    """Sample filter that keeps only metrics of user impact. Caches each metric's classification."""
 
     def __init__(self, step_s: float) -> None:
         self._step_s = step_s
         self._measures: dict[str, Measure] = {}
 
     def wants(self, metric: str) -> bool:
-        """Whether a metric of this name may tell of harm."""
+        """Check whether the metric's name indicates latency, availability or failures."""
         return self.measure(metric) in _HARM
 
     def of(self, point: Point, *, is_rate: bool) -> Point | None:
-        """The sample as it is to be judged; ``is_rate`` says that it was counted, and is a second's."""
+        """Return the sample to score, or None. ``is_rate`` marks a counter's per-second rate."""
         match self.measure(point.metric):
             case Measure.LATENCY:
                 return None if is_rate else point
@@ -49,7 +50,7 @@ class Harm:
                 return None
 
     def measure(self, metric: str) -> Measure:
-        """What a metric tells of, by the words of its name."""
+        """Classify a metric by the words in its name."""
         found = self._measures.get(metric)
         if found is None:
             if len(self._measures) >= MOST_KINDS:

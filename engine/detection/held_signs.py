@@ -1,7 +1,8 @@
-"""Signs in metrics that stand until the metric eases, though it is becoming its own habit (pure).
+"""Latching that keeps a confirmed metric anomaly active until the metric improves. No I/O.
 
-Habit is a quarter of an hour. What has been wrong for some minutes is a part of it, and would seem well
-again while nothing has changed. So what was believed once is held against the level that it had then.
+The baseline covers 15 minutes. After some minutes a fault becomes part of it, and the service would
+look healthy although nothing has changed. A confirmed anomaly is therefore compared with the
+metric's value at confirmation.
 """
 
 from typing import NamedTuple
@@ -14,37 +15,37 @@ from engine.telemetry.bins import BIN_S
 from engine.telemetry.records import Point
 
 EASED = 0.6
-"""Of the level that was believed: below that something has changed, and it is judged anew."""
+"""An anomaly is released when its metric falls below this share of the value at confirmation."""
 MOST_HELD_S = LONGEST * BIN_S
-"""After so long it is the new habit, as with requests."""
+"""Time after which a latched anomaly becomes the new baseline, as for requests."""
 SILENT_S = 60.0
-"""What was not confirmed for so long stands no more."""
+"""An anomaly expires if no new data confirms it for this long."""
 MOST_STANDING = 64
 
 
 class _Level(NamedTuple):
-    """What a sign is held against."""
+    """A latched anomaly and the metric value that later samples are compared with."""
 
     sign: Sign
     since_s: float
     heard_s: float
     believed: float | None = None
-    """How bad its metric was by the first sample after that; None before it."""
+    """Severity of the first sample after confirmation, or None until that sample arrives."""
 
 
 class HeldSigns:
-    """Chooses samples as ``Harm`` does, and remembers those of metrics whose signs were believed."""
+    """Sample filter that wraps ``Harm`` and tracks the metrics of confirmed anomalies."""
 
     def __init__(self, harm: Harm) -> None:
         self._harm = harm
         self._levels: dict[tuple[str, str], _Level] = {}
 
     def wants(self, metric: str) -> bool:
-        """Whether a metric of this name is judged at all."""
+        """Check whether the metric with this name should be scored."""
         return self._harm.wants(metric)
 
     def of(self, point: Point, *, is_rate: bool) -> Point | None:
-        """The sample as it is to be judged; None where it is not."""
+        """Return the sample to score, or None to skip it."""
         judged = self._harm.of(point, is_rate=is_rate)
         if judged is not None and self._levels:
             self._compare(judged)
@@ -64,17 +65,17 @@ class HeldSigns:
             self._levels[signal] = level._replace(heard_s=point.t, believed=believed)
 
     def forget(self) -> None:
-        """Hold nothing any more."""
+        """Release all latched anomalies."""
         self._levels.clear()
 
     def hold(self, sign: Sign, now_s: float) -> None:
-        """Keep a sign that is believed now."""
+        """Latch an anomaly that has just been confirmed."""
         signal = (sign.service, sign.signal)
         if signal not in self._levels and len(self._levels) < MOST_STANDING:
             self._levels[signal] = _Level(sign, now_s, now_s)
 
     def standing(self, now_s: float) -> list[Sign]:
-        """The signs that are held now."""
+        """Drop expired anomalies and return those that are still latched."""
         self._levels = {
             signal: level
             for signal, level in self._levels.items()

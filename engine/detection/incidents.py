@@ -1,9 +1,9 @@
-"""Which evidence belongs to one incident: near in time and near in the topology (pure).
+"""Grouping of anomalies into incidents by time and by distance in the call graph. No I/O.
 
-A fault spreads along calls, so evidence within two calls of what is already open is the same
-incident while that goes on; about the services that are in it already, until they have been quiet
-for a while. Without a topology everything is near. In a storm, when more incidents are open than
-anybody could follow, further ones are counted and not opened.
+Faults spread along calls, so an anomaly within two hops of an ongoing incident joins it. An anomaly
+in a service that is already part of an incident joins it until the incident has been quiet for a
+while. Without a call graph, all services count as adjacent. In an alert storm, incidents beyond the
+limit are counted but not opened.
 """
 
 from collections.abc import Iterable
@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 
 HOPS = 2
 STEP_S = 60.0
-"""Telemetry that comes more often is given as much time to speak as that of every minute."""
+"""Minimum step length for the timeouts below, even if telemetry arrives more often."""
 LULL_STEPS = 2
-"""An incident of which nothing was seen for so long is over for its neighbours."""
+"""Steps without an anomaly after which neighbouring services no longer join an incident."""
 QUIET_STEPS = 5
-"""And so long for the services that were in it."""
+"""Steps without an anomaly after which an incident is closed."""
 MOST_OPEN = 3
 
 
@@ -26,7 +26,7 @@ class _Open:
 
 
 class Incidents:
-    """What is open now; ask it whether new evidence opens another."""
+    """Tracks the open incidents and decides whether a new anomaly opens another."""
 
     def __init__(self, calls: Iterable[tuple[str, str]], step_s: float) -> None:
         step_s = max(STEP_S, step_s)
@@ -36,17 +36,17 @@ class Incidents:
             self.connect(caller, callee)
         self._open: list[_Open] = []
         self.joined = 0
-        """Evidence that belonged to an incident that was open."""
+        """Number of anomalies that joined an open incident."""
         self.held_back = 0
-        """Evidence that would have opened one more in a storm."""
+        """Number of anomalies that opened no incident because too many were open."""
 
     def connect(self, caller: str, callee: str) -> None:
-        """One calls the other: a fault of either is felt by both."""
+        """Record a call between two services, which makes them neighbours in both directions."""
         self._near.setdefault(caller, set()).add(callee)
         self._near.setdefault(callee, set()).add(caller)
 
     def opens(self, at_s: float, service: str) -> bool:
-        """Whether evidence about ``service`` at this time opens a new incident."""
+        """Record an anomaly in ``service`` and return whether it opens a new incident."""
         self._open = [one for one in self._open if at_s - one.last_s <= self._quiet_s]
         around = self._around(service)
         for one in self._open:

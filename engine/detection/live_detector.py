@@ -1,9 +1,8 @@
-"""The detector over a system, as a running fleet needs it: what stands now, and how sure that is (pure).
+"""Anomaly detection for a live fleet: the active anomalies and their probabilities. No I/O.
 
-It is the same detector that recordings are judged by. Two things are different while people sleep. What
-is over must be over soon, so the evidence for a sign is bounded a little above where it is believed:
-two good bins of time outweigh it. And a sign is believed only when the chance that it is false is
-small beside the chance that something breaks at all.
+This wraps the detector that is used on recordings, with two differences. Scores are capped just
+above the confirmation threshold, so two healthy time bins clear an anomaly. An anomaly is confirmed
+only when a false alarm is much less likely than a real fault.
 """
 
 from collections.abc import Iterable, Sequence
@@ -24,16 +23,19 @@ from engine.vocabulary import SignalKind
 
 LOOK_EVERY_S = 1.0
 TRUE_A_SERVICE_DAY = 0.01
-"""How often something really breaks: every hundred days."""
+"""Assumed rate of real faults: one per service every 100 days."""
 SURE_ODDS = 19.0
-"""Of what is believed: 95 in 100."""
+"""Odds that a confirmed anomaly is real (95 %)."""
 SURE_OF_REQUESTS = THRESHOLD + log(SURE_ODDS * FALSE_A_SERVICE_DAY / TRUE_A_SERVICE_DAY)
-"""Nats, 16.2: seven bins of which nearly everything went wrong."""
+"""Score that confirms a request or log anomaly: 16.2 nats, or seven almost entirely bad bins."""
 SURE_OF_METRICS = 12.0
-"""Five steps at the least. Passed 0.004 times a service-day by a made-up quiet fleet whose time varies
-and whose failures come in bursts of up to two minutes."""
+"""Score that confirms a metric anomaly. Reaching it takes at least five steps.
+
+A simulated healthy fleet with varying latency and error bursts of up to two minutes exceeded it
+0.004 times per service-day.
+"""
 ABOVE_SURE = 1.5
-"""More nats than these above it are not kept."""
+"""Scores are capped this many nats above the confirmation threshold."""
 PARTS_A_LOOK = 2
 
 _Key = tuple[str, str, str]
@@ -41,7 +43,7 @@ _KINDS = {FAILED: SignalKind.ERRORS, MISSING: SignalKind.TRAFFIC, OUTCRY: Signal
 
 
 class _Strength:
-    """How much speaks for one sign, within its bounds."""
+    """The capped score of one anomaly."""
 
     __slots__ = ("confirmed_s", "heard", "nats", "sign")
 
@@ -51,13 +53,13 @@ class _Strength:
         self.confirmed_s = 0.0
 
     def hear(self, sign: Sign, most: float) -> None:
-        """Take in what is said of it now."""
+        """Apply the change in the detector's score, keeping the result between 0 and ``most``."""
         self.nats = min(most, max(0.0, self.nats + sign.nats - self.heard))
         self.heard, self.sign = sign.nats, sign
 
 
 class LiveDetector:
-    """Judges a fleet while it runs; a window asks it (``engine.telemetry.standing_signs.SignDetector``)."""
+    """Anomaly detector for a live fleet (``engine.telemetry.standing_signs.SignDetector``)."""
 
     def __init__(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
         self._harm = Harm(LEAST_STEP_S)
@@ -65,36 +67,36 @@ class LiveDetector:
         self._detector = Detector(services, calls, LEAST_STEP_S, self._held)
         self._requests: dict[_Key, _Strength] = {}
         self._metrics: dict[int, dict[_Key, _Strength]] = {}
-        """By group of services, what its newest row of samples says."""
+        """Scores from the latest row of samples, by service group."""
         self._looked_s = float("-inf")
         self._standing: list[StandingSign] = []
 
     @property
     def dropped(self) -> int:
-        """Records that were too many, or of too many kinds."""
+        """Number of records dropped because of volume or cardinality limits."""
         return self._detector.dropped
 
     def read_along(self, history: History) -> None:
-        """Judge all that ``history`` takes in from now on."""
+        """Subscribe to all telemetry that ``history`` receives from now on."""
         self._detector.read_along(history)
 
     def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
-        """Without a history: take one record in, or a log line that came so many times."""
+        """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
         self._detector.take(record, times)
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Watch another fleet from now on."""
+        """Switch to monitoring these services, and reset the metric state."""
         self._detector.follow(services, calls)
         self._metrics.clear()
         self._held.forget()
         self._looked_s = float("-inf")
 
     def standing(self, now_s: float) -> Sequence[StandingSign]:
-        """What stands now, likeliest first; looked at once a second."""
+        """Return the active anomalies, most likely first. The result is cached for one second."""
         if 0.0 <= now_s - self._looked_s < LOOK_EVERY_S:
             return self._standing
         self._looked_s = now_s
-        # Few parts of a row a look: nobody waits for long, and rows are many looks apart.
+        # Score only a few row parts per call to avoid blocking. Rows arrive many calls apart.
         for judged in self._detector.metrics_judged(PARTS_A_LOOK):
             self._hear_metrics(judged, now_s)
         self._hear_requests(now_s)
@@ -115,12 +117,12 @@ class LiveDetector:
         return self._standing
 
     def _hear_metrics(self, judged: Judged, now_s: float) -> None:
-        """What the newest row of a group of services says in place of the one before."""
+        """Replace a service group's scores with those from its latest row."""
         before = self._metrics.get(judged.group, {})
         heard: dict[_Key, _Strength] = {}
         for standout in judged.standouts:
             sign = self._detector.sign_of(standout, judged.at_s)
-            # Whichever of its metrics is loudest: the evidence is about the service.
+            # The score belongs to the service, whichever metric deviates most.
             key = (sign.service, "", "")
             heard[key] = strength = before.get(key) or _Strength(sign)
             strength.hear(sign, SURE_OF_METRICS + ABOVE_SURE)
@@ -130,12 +132,12 @@ class LiveDetector:
         self._metrics[judged.group] = heard
 
     def _hear_requests(self, now_s: float) -> None:
-        """What requests and lines say; each new bin of them changes the sum."""
+        """Update the scores of request and log anomalies, which change with each new time bin."""
         heard: dict[_Key, _Strength] = {}
         for sign in self._detector.going_wrong(now_s):
             key = (sign.service, sign.signal, sign.detail)
             if key in heard:
-                continue  # Surest first: a second word on the same is a weaker one.
+                continue  # Sorted by score, so a duplicate is weaker.
             heard[key] = strength = self._requests.get(key) or _Strength(sign)
             if sign.nats != strength.heard:
                 strength.confirmed_s = now_s
@@ -161,7 +163,7 @@ class LiveDetector:
 
 
 def _likelihood(nats: float, sure: float) -> float:
-    """That a sign is true: one nat more is e times less often false."""
+    """Return the probability that an anomaly is real. Each extra nat multiplies the odds by e."""
     return 1.0 / (1.0 + exp(sure - nats) / SURE_ODDS)
 
 

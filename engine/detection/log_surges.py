@@ -1,8 +1,8 @@
-"""Which services' logs cry out for some time: louder than their habit, or in words never heard (pure).
+"""Detection of sustained error-log spikes and of new error messages. No I/O.
 
-One bin of one service's log is one trial (``engine.detection.persistence``): it goes wrong when it
-holds more loud lines than such bins usually do, or a loud line of a kind that is new. Lines of one
-bin are one witness: a stack trace has fifty.
+Each time bin of a service's log is one observation (``engine.detection.persistence``). It is bad if
+it has more high-severity lines than usual, or a high-severity line with a new template. A bin
+counts once, because a single stack trace can have fifty lines.
 """
 
 from math import sqrt
@@ -16,48 +16,48 @@ from engine.telemetry.records import LogRecord
 from engine.telemetry.templates import TemplateMiner
 
 NEW_FOR_S = 600.0
-"""A kind of line is new for so long after it was first seen."""
+"""A log template counts as new for this long after it first appears."""
 LEARNING_BINS = 10
-"""Of one service's log, by which its habit is first known."""
+"""Number of time bins from which a service's initial log baseline is learned."""
 RATE = BIN_S / NEW_FOR_S
-"""Of the newest bin in the habit, which is of about as long."""
+"""Weight of the latest bin in the moving average, which spans about ``NEW_FOR_S``."""
 SPREADS = 3.0
 
 
 class _Log:
-    """One service's log."""
+    """Log line counts and baseline of one service."""
 
     __slots__ = ("bins", "lines", "loud", "new", "usual")
 
     def __init__(self) -> None:
         self.lines = self.loud = self.new = 0
-        """Of the open bin."""
+        """Counts of all, high-severity and new lines in the current bin."""
         self.bins = 0
-        """That held any line, so far."""
+        """Number of bins so far that contained any line."""
         self.usual = 0.0
-        """Loud lines of a bin."""
+        """Baseline number of high-severity lines per bin."""
 
 
 class LogSurges:
-    """All logs of one system; lines come in the order of time."""
+    """Detects error-log spikes in all services. Lines must be added in time order."""
 
     def __init__(self, rows: Rows) -> None:
         self._rows = rows
         self._templates = TemplateMiner()
         self._seen_s: dict[LogKey, float] = {}
-        """When a service first said a kind of loud line."""
+        """Time at which each high-severity template first appeared in each service."""
         self._logs: dict[str, _Log] = {}
         self._bin: int | None = None
         self._first_s: float | None = None
         self.dropped = 0
-        """Lines of services, and kinds of lines, beyond the most that are kept."""
+        """Number of lines dropped because there were too many services or templates."""
 
     def add(self, line: LogRecord, times: int = 1) -> None:
-        """Take one line in, which came so many times and which no history has read."""
+        """Find the template of a line that did not pass through a ``History``, and count the line."""
         self.count(*key_of(self._templates, line), times)
 
     def count(self, at_s: float, key: LogKey, times: int) -> None:
-        """Take so many lines of one kind in."""
+        """Count ``times`` log lines with the same template."""
         place = int(at_s // BIN_S)
         if self._bin is None or self._first_s is None:
             self._bin, self._first_s = place, at_s
@@ -83,11 +83,11 @@ class LogSurges:
                 self.dropped += 1
                 return False
             first_s = self._seen_s[kind] = at_s
-        # In the first minutes of a log every kind of line is new, and none counts as such.
+        # During warm-up every template is new, so none of them counts as new.
         return at_s - first_s < NEW_FOR_S and first_s - self._first_s >= WARM_UP_S
 
     def _turn(self, now_s: float) -> None:
-        """Judge the bin that is over; its trials count in the one that begins."""
+        """Evaluate the finished bin. Its observations are counted in the next bin."""
         for service, log in self._logs.items():
             if log.lines:
                 self._judge(service, log, now_s)
@@ -99,7 +99,7 @@ class LogSurges:
             log.usual += (log.loud - log.usual) / log.bins
         else:
             self._rows.add(now_s, Row(service, OUTCRY), wrong=log.new > 0 or log.loud > most)
-            # An outburst teaches no more than a loud bin does.
+            # Clip spikes so that they do not inflate the baseline.
             log.usual += RATE * (min(log.loud, most + 1.0) - log.usual)
         log.lines = log.loud = log.new = 0
 

@@ -1,8 +1,8 @@
-"""All metrics of a system, judged in groups of services, so that no step takes long (pure).
+"""Partitioning of services into groups, to limit the time for one scoring step. No I/O.
 
-What a step costs, and still more what it costs to meet new signals, grows with how many are judged
-together. Services are put into groups as they are first heard, each with all that it tells; a system
-of ordinary size is one group.
+The cost of a step, and especially of adding signals, grows with the number of signals scored
+together. Each service is assigned to a group, with all its metrics, when it first appears. A system
+of ordinary size needs one group.
 """
 
 from collections import deque
@@ -13,24 +13,24 @@ from engine.detection.crowd import Crowd, Standout
 from engine.detection.gathering import Gathering, Row, Signal
 
 ENOUGH_OF_GROUP = 1_000
-"""Signals of a group, from which on further services begin another."""
+"""Once a group has this many signals, new services go into a new group."""
 MOST_OF_GROUP = 2_000
-"""Signals beyond them are not judged, and counted."""
+"""Maximum number of signals per group. Samples of further signals are dropped and counted."""
 MOST_WAITING = 256
-"""Parts of rows; the oldest are dropped and counted."""
+"""Maximum number of row parts waiting to be scored. The oldest are dropped and counted."""
 
 
 class Judged(NamedTuple):
-    """What one group's newest row says."""
+    """The outliers in the latest row of one service group."""
 
     at_s: float
-    """Of the row's first sample."""
+    """Timestamp of the row's first sample."""
     group: int
     standouts: Sequence[Standout]
 
 
 class _Group:
-    """Some of the services."""
+    """A group of services whose metrics are scored together."""
 
     def __init__(self, crowd: Crowd) -> None:
         self.crowd = crowd
@@ -38,7 +38,7 @@ class _Group:
 
 
 class MetricGroups:
-    """Gathers samples to rows, and rows to what stands out in them."""
+    """Assembles metric samples into rows and finds the outliers in each service group."""
 
     def __init__(
         self, services: Sequence[str], calls: Iterable[tuple[str, str]], step_s: float
@@ -49,14 +49,14 @@ class MetricGroups:
         self._group_of: dict[str, int] = {}
         self._waiting: deque[tuple[float, int, Row]] = deque()
         self.dropped = 0
-        """Samples of signals beyond ``MOST_OF_GROUP``, and of rows that waited too long."""
+        """Number of samples dropped because of ``MOST_OF_GROUP`` or because the queue was full."""
 
     def add(self, at_s: float, signal: Signal, value: float) -> None:
-        """Take one sample in."""
+        """Add one metric sample."""
         self._gathering.add(at_s, signal, value)
 
     def judged(self, most: int | None = None) -> Iterator[Judged]:
-        """What stands out in the rows that are whole by now, in at most so many parts of them."""
+        """Score the completed rows and yield at most ``most`` results, one per group and row."""
         for at_s, row in self._gathering.done():
             self._waiting.extend((at_s, group, part) for group, part in self._parts(row))
         while len(self._waiting) > MOST_WAITING:
@@ -66,7 +66,7 @@ class MetricGroups:
             yield Judged(at_s, group, self._groups[group].crowd.step(part))
 
     def _parts(self, row: Row) -> Iterator[tuple[int, Row]]:
-        """The row, cut by groups; a group that told nothing has no part."""
+        """Split a row by service group, omitting groups without samples."""
         by_service: dict[str, Row] = {}
         for signal, value in row.items():
             if signal[0] in self._services:
@@ -86,7 +86,7 @@ class MetricGroups:
         yield from parts.items()
 
     def _with_room(self) -> int:
-        """The group that the next new service belongs to."""
+        """Return the index of the group for the next new service, creating a group if necessary."""
         if not self._groups or len(self._groups[-1].signals) >= ENOUGH_OF_GROUP:
             self._groups.append(_Group(Crowd(tuple(self._services), self._calls)))
         return len(self._groups) - 1

@@ -1,13 +1,13 @@
-"""Whether nearly everything of one kind goes wrong for some time, not just some of it (pure).
+"""CUSUM test for whether nearly all requests of one type stay slow or keep failing. No I/O.
 
-A fault makes all that touches it slow, or fail; a stall of a second, a burst or an unlucky minute
-makes some. So what is watched is a row of trials (this call was slow, it was not), cut into short
-bins, and asked is how much likelier each bin is under "nine of ten go wrong" than under habit. The
-logarithms are summed and never fall below nothing: Page's cumulative sum (Page 1954), whose mean
-time to a false alarm is at least the exponential of its threshold (Lorden 1971), in bins. What is
-wrong within one bin comes from one cause more often than not, so one bin says only so much: no more
-than that such a bin is rare in this row, and that bursts are rarely so long in any
-(``engine.detection.bursts``).
+A real fault affects nearly every request, whereas a short stall or burst affects only some. The
+input is a series of good or bad observations (for example, whether a call was slow), split into
+short time bins. Each bin's score is the log-likelihood ratio of "90 % are bad" against the
+baseline. Scores are summed with a floor of zero (Page 1954). The mean time to a false alarm, in
+bins, is at least the exponential of the threshold (Lorden 1971).
+
+Failures within one bin usually share a cause. A bin's score is therefore capped by how rare bad
+bins are in this series, and by how rare bursts of this length are (``engine.detection.bursts``).
 """
 
 from math import exp, log
@@ -16,23 +16,23 @@ from engine.detection.bursts import LONGEST, MEMORY, MOST_OF_BIN, Bursts
 from engine.telemetry.bins import BIN_S
 
 BROKEN = 0.9
-"""Share of trials that go wrong where something is broken."""
+"""Assumed share of bad observations during a fault."""
 LEAST_HABIT, MOST_HABIT = 0.03, 0.5
-"""What goes wrong more often than not is no witness that something broke."""
+"""Limits on the baseline share of bad observations. A mostly bad series cannot indicate a fault."""
 LEAST_TRIALS, LEAST_BINS = 15, 8
-"""Before so many nothing is known of a habit."""
+"""Minimum numbers of observations and of time bins for a baseline."""
 MOST_AGAINST_BIN = 1.5 * MOST_OF_BIN
 _PRIOR_WRONG = 0.5
-"""Of as many trials as make a habit known: it is thought to be this before anything is seen."""
+"""Prior for the baseline: this many bad observations out of ``LEAST_TRIALS``."""
 FALSE_A_SERVICE_DAY = 0.05
 THRESHOLD = log(86_400.0 / BIN_S / FALSE_A_SERVICE_DAY)
-"""Nats, 11.7: so many bins have a day, and so many of them may be false alarms of one service."""
+"""Alarm threshold (11.7 nats), from the bins per day and the allowed false alarm rate."""
 UNSURE = 8.0
-"""From so many nats on nothing is learnt as habit any more."""
+"""Score at or above which the baseline is no longer updated."""
 
 
 class Persistence:
-    """One row of trials; close its bins in order."""
+    """CUSUM state for one series of good or bad observations. Close its bins in time order."""
 
     __slots__ = (
         "_bad_bins",
@@ -48,32 +48,32 @@ class Persistence:
     )
 
     def __init__(self, bursts: Bursts | None = None) -> None:
-        """``bursts`` are those of all rows of its kind, where there are others."""
+        """Create a series. ``bursts`` is the burst history shared by all series of the same type."""
         self._bursts = bursts
         self.trials = 0
-        """Of the bin that is open."""
+        """Number of observations in the current bin."""
         self.wrong = 0
         self._bins = self._bad_bins = 0.0
-        """All that were learnt from, and those in which nearly everything went wrong."""
+        """Number of bins in the baseline, and number of those that were almost entirely bad."""
         self._lasted = 0
-        """Bins in a row that spoke for "broken"."""
+        """Number of consecutive bins that raised the score."""
         self._seen = self._wrong = 0.0
         self.nats = 0.0
-        """How much more "broken" explains what came since it began to."""
+        """Cumulative score: the log-likelihood ratio of "failing" since the anomaly began."""
         self._unsure = 0
 
     def add(self, *, wrong: bool) -> None:
-        """Count one trial in the open bin."""
+        """Count one observation in the current bin."""
         self.trials += 1
         self.wrong += wrong
 
     @property
     def habit(self) -> float:
-        """Share of trials that usually go wrong."""
+        """Baseline share of bad observations."""
         return max(LEAST_HABIT, (self._wrong + _PRIOR_WRONG) / (self._seen + LEAST_TRIALS))
 
     def close(self) -> float:
-        """Judge the open bin and begin the next; the nats so far."""
+        """Score the current bin, start the next, and return the cumulative score in nats."""
         gain = self._gain()
         if self._seen >= LEAST_TRIALS and self._bins >= LEAST_BINS:
             self.nats = max(0.0, self.nats + gain)
@@ -87,7 +87,7 @@ class Persistence:
         return self.nats
 
     def _gain(self) -> float:
-        """How much more likely the open bin is where something is broken, in nats."""
+        """Return the current bin's log-likelihood ratio of "failing" against the baseline, in nats."""
         habit, fine = self.habit, self.trials - self.wrong
         if habit > MOST_HABIT:
             self._lasted = 0
@@ -98,7 +98,7 @@ class Persistence:
             rarity = -log((self._bad_bins + exp(-MOST_OF_BIN)) / (self._bins + 1.0))
             news = self._bursts.news(self._lasted) if self._bursts else MOST_OF_BIN
             return min(gain, rarity, news)
-        # What lasted for long enough to be a sign was an incident, and no incident is a habit.
+        # A burst that reached the alarm threshold was an incident. Do not learn it as normal.
         if self._bursts and self._lasted and self.nats < THRESHOLD:
             self._bursts.end(self._lasted)
         self._lasted = 0

@@ -1,10 +1,9 @@
-"""Which services' requests go wrong: late on the way, late at work, failed, or without their calls (pure).
+"""Detection of slow calls, slow operations, failures and missing calls in traces. No I/O.
 
-Every joined span is a trial or several (``engine.detection.persistence``). Late is what takes far
-longer than calls over the same way, or work of the same kind, ever did; each way and each operation
-learns that for itself, so units and speeds do not matter. All ways into a service are one row: a
-service is slow when all who call it wait, and a caller whose one slow call is to a slow callee is
-not.
+Each joined span gives one or more observations (``engine.detection.persistence``). A span is slow
+if it far exceeds the baseline learned for its edge or operation, so absolute speed does not matter.
+All edges into a service share one series: a service is slow when all its callers wait, and a caller
+is not slow just because one of its callees is.
 """
 
 from collections import deque
@@ -25,18 +24,18 @@ KEPT = 400
 RELEARN_EVERY = 20
 SPREADS = 4.0
 LEAST_FACTOR_LOG = 0.7
-"""Natural logarithm of the factor by which a late call outlasts usual ones: twice."""
+"""Natural logarithm of the minimum factor (2) by which a slow call exceeds the baseline."""
 LEAST_SPREAD = 0.1
 _SMALL_MS = 2.0
-"""Added to every duration: below it clocks say more than work does."""
+"""Added to every duration, because shorter durations are dominated by clock error."""
 USUAL_SHARE = 0.5
-"""Of the entries of a kind: what fewer of them call is not missed."""
+"""A call can count as missing only if at least this share of an operation's requests makes it."""
 LATE_IN, LATE_OUT = "calls to it are late", "calls from it are late"
 LATE_WORK, MISSING = "work is late", "calls are missing"
 
 
 class _Usual:
-    """How long one thing takes, as logarithms of milliseconds."""
+    """Latency baseline of one edge or operation, in log milliseconds."""
 
     __slots__ = ("durations", "late_from", "seen")
 
@@ -46,7 +45,7 @@ class _Usual:
         self.seen = 0
 
     def is_late(self, duration_ms: float) -> bool | None:
-        """Whether it is, by what was known before it; None while too little is."""
+        """Record a duration and return whether it is slow, or None if there is no baseline yet."""
         duration = log(duration_ms + _SMALL_MS)
         if self.seen >= LEAST_TRIALS and (self.seen - LEAST_TRIALS) % RELEARN_EVERY == 0:
             known = np.fromiter(self.durations, float, len(self.durations))
@@ -59,14 +58,14 @@ class _Usual:
 
 
 def _middle(values: npt.NDArray[np.float64]) -> float:
-    """Their median, and them in order: of some hundred values that is much less work than numpy's own."""
+    """Sort ``values`` in place and return the median. Faster than numpy's for a few hundred values."""
     values.sort()
     half = len(values) // 2
     return float(values[half] if len(values) % 2 else (values[half - 1] + values[half]) / 2.0)
 
 
 class _Calls:
-    """What entries of one kind call."""
+    """How often the requests to one operation call each downstream service."""
 
     __slots__ = ("entries", "made")
 
@@ -75,7 +74,7 @@ class _Calls:
         self.made: dict[str, float] = {}
 
     def count(self, called: set[str]) -> None:
-        """Learn from one entry; the oldest weigh less and less."""
+        """Count the callees of one request. Older requests gradually lose weight."""
         self.entries += 1.0
         for callee in called:
             self.made[callee] = self.made.get(callee, 0.0) + 1.0
@@ -85,7 +84,7 @@ class _Calls:
 
 
 class Requests:
-    """All requests of one system; feed it spans in the order of their ends."""
+    """Turns spans into good or bad observations. Spans must be added in order of end time."""
 
     def __init__(self, rows: Rows) -> None:
         self._rows = rows
@@ -96,15 +95,15 @@ class Requests:
 
     @property
     def dropped(self) -> int:
-        """Spans whose relatives never came, and kinds beyond ``MOST_KINDS``."""
+        """Number of spans dropped because they could not be joined or exceeded ``MOST_KINDS``."""
         return self._join.dropped + self._overflowed
 
     def add(self, span: Span) -> None:
-        """Take one span in."""
+        """Add one span."""
         self._join.add(span)
 
     def tell_way(self, edge: Edge, span: Span, own_ms: float, *, failed: bool) -> None:
-        """One call and its time on the way."""
+        """Record whether a call spent unusually long in transit between caller and callee."""
         late = self._is_late(edge, own_ms)
         if late is not None:
             self._rows.add(span.end_s, Row(edge.callee, LATE_IN), wrong=late)
@@ -113,14 +112,14 @@ class Requests:
     def tell_work(
         self, operation: Operation, span: Span, own_ms: float | None, *, failed: bool
     ) -> None:
-        """One piece of work: its own time, where it has any, and whether it failed by itself."""
+        """Record whether an operation's self time, if known, was slow, and whether it failed."""
         late = None if own_ms is None else self._is_late(operation, own_ms)
         if late is not None:
             self._rows.add(span.end_s, Row(operation.service, LATE_WORK), wrong=late)
         self._rows.add(span.end_s, Row(operation.service, FAILED, operation.name), wrong=failed)
 
     def tell_entry(self, operation: Operation, span: Span, called: Sequence[str]) -> None:
-        """One entry, and which of the calls that its kind usually makes it made."""
+        """Record which of its operation's usual downstream calls an incoming request made."""
         kind = self._calls.get(operation)
         if kind is None:
             if len(self._calls) >= MOST_KINDS:

@@ -1,7 +1,7 @@
-"""Many rows of trials on one clock of bins, and which of them say that something is broken (pure).
+"""CUSUM tests for many series of good or bad observations, on shared time bins. No I/O.
 
-Each row is judged by itself. Requests that fail and lines about it say one thing twice, also where
-nothing is broken: two rows that are not quite sure are no surer together.
+Each series is scored separately, and scores are never added. Failed requests and their log lines
+report the same event twice, even on a healthy system.
 """
 
 from typing import NamedTuple
@@ -12,54 +12,54 @@ from engine.telemetry.bins import BIN_S
 from engine.telemetry.rates import MOST_SIGNALS
 
 MOST_KINDS = 20_000
-"""Of operations, lines, names and whatever else is learnt one by one: no telemetry fills the memory."""
+"""Maximum number of distinct operations, templates or names to track. Limits memory use."""
 WARM_UP_S = 300.0
-"""From the first trial on, nothing is said for so long."""
+"""Time after the first observation during which no anomaly is reported."""
 OUTCRY = "loud log lines"
 FAILED = "work fails"
 
 
 class Row(NamedTuple):
-    """What a row of trials is about."""
+    """Identifies one series of good or bad observations."""
 
     service: str
-    """Who is suspected when it goes wrong."""
+    """The service that is suspected if the series is anomalous."""
     signal: str
-    """What is tried, in words."""
+    """Short description of the symptom that the series tracks."""
     other: str = ""
-    """Tells rows of the same kind apart."""
+    """Distinguishes series with the same service and signal."""
 
 
 class Broken(NamedTuple):
-    """A row of which nearly everything goes wrong."""
+    """A series in which nearly all recent observations are bad."""
 
     row: Row
     nats: float
     since_s: float
-    """When it began to: Page's estimate, the last time at which nothing spoke for it."""
+    """Estimated start of the anomaly: the last time at which the score was zero."""
 
 
 class Rows:
-    """All rows; trials come in the order of time, as nearly as telemetry does."""
+    """The CUSUM state of all series. Observations must be added in approximate time order."""
 
     def __init__(self, enough: float = 1.0) -> None:
-        """``enough`` is how strong a row has to speak, in thresholds."""
+        """Create an empty table. ``enough`` is the reporting score as a multiple of ``THRESHOLD``."""
         self._enough = enough
         self._rows: dict[Row, Persistence] = {}
         self._bursts: dict[str, Bursts] = {}
-        """By signal."""
+        """Burst history for each signal."""
         self._touched: dict[Row, Persistence] = {}
-        """Rows with trials in the open bin."""
+        """Series that have observations in the current bin."""
         self._broken: dict[Row, Persistence] = {}
         self._since_s: dict[Row, float] = {}
-        """Of every row for which anything speaks, when that began."""
+        """For each series with a positive score, the time at which the score became positive."""
         self._bin: int | None = None
         self._first_s: float | None = None
         self.dropped = 0
-        """Trials of rows beyond ``MOST_SIGNALS``."""
+        """Number of observations dropped because there were more than ``MOST_SIGNALS`` series."""
 
     def add(self, at_s: float, row: Row, *, wrong: bool) -> None:
-        """Count one trial; what comes late counts in the open bin."""
+        """Count one observation. Late observations are counted in the current bin."""
         self._turn_to(at_s)
         trials = self._rows.get(row)
         if trials is None:
@@ -71,7 +71,7 @@ class Rows:
         trials.add(wrong=wrong)
 
     def broken(self, now_s: float) -> list[Broken]:
-        """The rows that are broken now, surest first."""
+        """Return the series that are currently failing, highest score first."""
         self._turn_to(now_s)
         if self._first_s is None or now_s - self._first_s < WARM_UP_S:
             return []
@@ -81,7 +81,7 @@ class Rows:
         return sorted(found, key=lambda broken: (-broken.nats, broken.row))
 
     def _turn_to(self, at_s: float) -> None:
-        """Close the open bin when time is past it."""
+        """Close the current bin if ``at_s`` is past its end."""
         place = int(at_s // BIN_S)
         if self._bin is None or self._first_s is None:
             self._bin, self._first_s = place, at_s

@@ -1,9 +1,9 @@
-"""Diagnosis over anything that a system tells: which service is the cause, and why it is that one.
+"""Root cause analysis: finds the service that caused an incident, and the evidence for it.
 
-From telemetry to an answer: ``families`` (what a metric measures, and of whom), ``deviation`` (how
-far each signal is off its habit), ``metrics``, ``spans``, ``lines`` and ``left_out`` (whose trouble is
-whose), ``co_movement`` (what has a part in what was paged),
-``ranking`` (who is suspected, and why), ``finding`` (how sure that is, or that nothing is found).
-``onset`` says when it began, ``diffs`` and ``culprit`` which change is to blame, ``merging`` what
-several agents say together.
+- ``families`` classifies metrics, and ``deviation`` measures their distance from the baseline.
+- ``metrics``, ``spans``, ``lines`` and ``left_out`` attribute symptoms to services.
+- ``co_movement`` weights evidence by its correlation with the alerting metric.
+- ``ranking`` ranks the suspects, and ``finding`` gives the confidence or reports no result.
+- ``onset`` estimates the start time; ``diffs`` and ``culprit`` identify the responsible change.
+- ``merging`` combines the results of several agents.
 """

@@ -1,16 +1,16 @@
-"""How much each service is in trouble, and how much of it its own callees explain (pure).
+"""Attribution of failed and slow calls to services, from per-link request counts. No I/O.
 
-For calls that somebody counts one by one. A request that fails downstream fails upstream too, so
-failures are accounted like money: of what came in failed, what failed on the calls a service made
-itself is explained by its callees; the rest is its own. Time is accounted the same way. A link that
-carries no requests of its own (a database's) shows refused connections but not failed statements,
-so what looks like a caller's own trouble may still be its database's.
+A request that fails downstream also fails upstream. A service's incoming failures are therefore
+attributed to its callees up to the number of its failed outgoing calls, and the rest to the service
+itself. Latency is attributed in the same way. A link without request counts (such as a database
+link) shows refused connections but not failed statements, so a caller's apparent fault may be its
+database's.
 
-A suspect earns the trouble of every service that a fault of it would explain: its own part in full,
-its direct and indirect callers' by the part that the calls on the way to it account for. So the
-deepest service whose failures no call of its own explains wins, and a database wins when several of
-its callers fail together while none has another reason (the ordering of "deepest anomalous"
-methods, e.g. MicroRCA, NOMS 2020, as a naive-Bayes score).
+A suspect's score is the sum of the symptoms that its failure would explain: its own share in full,
+plus the share of each direct or indirect caller that goes through calls towards it. The deepest
+service with unexplained failures ranks first. A database ranks first when several of its callers
+fail together for no other reason. This is the "deepest anomalous" ordering (e.g. MicroRCA, NOMS
+2020) as a naive Bayes score.
 """
 
 from collections import defaultdict
@@ -23,52 +23,52 @@ from engine.senses.bayes import log_bayes_factor
 from engine.telemetry.series import Counts, LinkSeries
 
 Links = Mapping[tuple[str, str], LinkSeries]
-"""By caller and callee."""
+"""Request counts for each (caller, callee) pair."""
 
 RECENT_MS = 10_500
 TEMPERED = 0.5
-"""Of what a Bayes factor says: witnesses of one fault are not independent."""
+"""Multiplier for log Bayes factors, because the symptoms of one fault are not independent."""
 MOST_WEIGHT = 12.0
-"""One service's failures move the odds by at most this, before they are tempered."""
+"""Maximum log odds that one service's failures contribute, before ``TEMPERED`` is applied."""
 OVER_MS = 4_500
-"""Trouble of which nothing was seen for so long is over; what comes then is another."""
+"""A fault has ended after this long without bad calls. Later bad calls are a new fault."""
 ONSET_REACH_MS = 90_000
 LEAST_BAD = 3
 HIDDEN_SHARE = 0.8
-"""So much of a caller's own trouble may be that of a callee whose failures no link counts."""
+"""Share of a caller's own failures that may come from a callee whose failures are not counted."""
 UNHARMED = -1.5
-"""Such a callee is cleared this much by each caller that does well."""
+"""Log odds that each healthy caller adds to a callee whose failures are not counted."""
 LEAST_ATTEMPTS = 10
 
 
 class Trouble(NamedTuple):
-    """One service, as the calls into it and out of it show it."""
+    """The symptoms of one service, derived from its incoming and outgoing calls."""
 
     service: str
     ground: Ground
     """``FAILURES`` or ``TIME``, whichever is worse."""
     weight: float
-    """Natural-log odds, tempered, that calls into it fail, or are late, beyond habit."""
+    """Tempered log odds that incoming calls fail or are slow more often than the baseline."""
     late_weight: float
-    """The weight of lateness alone."""
+    """The weight of slow calls alone."""
     caller: str
-    """Who sees most of it."""
+    """The most affected caller."""
     attempts: int
     callee_shares: dict[str, float]
-    """Part of the trouble that the calls to each callee would explain."""
+    """Share of the symptoms that the calls to each callee would explain."""
     onset_ms: int | None
-    """When it began, as far as the counts show."""
+    """Start of the symptoms, estimated from the request counts."""
     unanswered: int
-    """Callers whose bytes get no bytes back."""
+    """Number of callers that send bytes and receive none."""
 
     @property
     def own_share(self) -> float:
-        """Part of the trouble that no call it made explains."""
+        """Share of the symptoms that no outgoing call explains."""
         return max(0.0, 1.0 - sum(self.callee_shares.values()))
 
 
 class Earned(NamedTuple):
-    """What one service's trouble says for or against a suspect."""
+    """The evidence that one service's symptoms give for or against a suspect."""
 
     suspect: str
     weight: float
@@ -76,25 +76,25 @@ class Earned(NamedTuple):
 
 
 class Graph(NamedTuple):
-    """Who is called by whom."""
+    """The call graph of the services."""
 
     reached_by: Mapping[str, frozenset[str]]
-    """All that reach a service, directly or through others, itself included."""
+    """For each service, its direct and indirect callers and the service itself."""
     hidden: Mapping[str, frozenset[str]]
-    """Callers of a service whose failed statements no link counts."""
+    """For each service whose failed statements are not counted on any link, its callers."""
     ill: frozenset[tuple[str, str]] = frozenset()
-    """Calls that do not reach a callee that is well: nothing below that callee explains their trouble."""
+    """Broken (caller, callee) links to healthy callees. Services further down cannot be the cause."""
 
 
 def troubles(services: Sequence[str], links: Links, now_ms: int) -> dict[str, Trouble]:
-    """Every service, in the order given."""
+    """Return the symptoms of each service, in the order of ``services``."""
     return {service: _trouble(service, links, now_ms) for service in services}
 
 
 def past_ill_links(seen: Mapping[str, Trouble], graph: Graph) -> dict[str, Trouble]:
-    """The same troubles, with what each suffers that does not reach a callee laid to that callee.
+    """Return the symptoms, with those of each caller on a broken link attributed to the callee.
 
-    No call that is counted explains why these fail.
+    No counted call explains these failures.
     """
     found = dict(seen)
     for caller, callee in graph.ill:
@@ -104,7 +104,7 @@ def past_ill_links(seen: Mapping[str, Trouble], graph: Graph) -> dict[str, Troub
 
 
 def earned(seen: Mapping[str, Trouble], graph: Graph) -> list[Earned]:
-    """What each service's trouble says of each suspect, where it says anything."""
+    """Return the non-negligible evidence that each service's symptoms give about each suspect."""
     found = []
     for suspect in seen:
         hidden = graph.hidden.get(suspect, frozenset())
@@ -118,7 +118,7 @@ def earned(seen: Mapping[str, Trouble], graph: Graph) -> list[Earned]:
 
 
 def call_reasons(found: Sequence[Earned]) -> list[Reason]:
-    """One reason for each suspect: who is ahead goes by what is earned, how much by what is usual."""
+    """Return one reason per suspect with a positive total, scaled to the range of other evidence."""
     by_suspect: dict[str, list[Earned]] = defaultdict(list)
     for each in found:
         by_suspect[each.suspect].append(each)
@@ -126,8 +126,8 @@ def call_reasons(found: Sequence[Earned]) -> list[Reason]:
     most = max(totals.values(), default=0.0)
     if most <= 0:
         return []
-    # The ranking is to count what was earned, whatever it weighs this ground by. Where that is more
-    # than a ground can say, the best suspect gets the most, and the others in proportion.
+    # Cancel out the ranking's weight for this evidence type. If the top total exceeds the cap,
+    # scale all totals down so that the top suspect gets the cap.
     part = min(1.0 / GROUND_WEIGHT[Ground.CALLS], MOST_OF_GROUND / most)
     reasons = []
     for name, total in totals.items():
@@ -138,7 +138,7 @@ def call_reasons(found: Sequence[Earned]) -> list[Reason]:
 
 
 def _explained(suspect: str, trouble: Trouble, graph: Graph) -> float:
-    """The part of a service's trouble that a fault of ``suspect`` accounts for."""
+    """Return the share of a service's symptoms that a fault in ``suspect`` would explain."""
     if trouble.service == suspect:
         return trouble.own_share
     reached_by: Collection[str] = graph.reached_by.get(suspect, frozenset({suspect}))
@@ -153,7 +153,7 @@ def _explained(suspect: str, trouble: Trouble, graph: Graph) -> float:
     return min(1.0, on_the_way)
 
 
-# --- one service's account -----------------------------------------------------------------------
+# --- Symptoms of one service ----------------------------------------------------------------------
 
 
 def _trouble(service: str, links: Links, now_ms: int) -> Trouble:
@@ -185,7 +185,7 @@ def _bad(series: LinkSeries, counts: Counts, ground: Ground) -> int:
 
 
 def _weight(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> tuple[float, str]:
-    """The strongest of the calls into a service, and who makes it."""
+    """Return the weight of the worst incoming link of a service, and that link's caller."""
     best, worst = 0.0, ""
     for caller, series in into.items():
         counts, habit = _recent(series, now_ms), series.habit
@@ -198,13 +198,13 @@ def _weight(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> tupl
 
 
 def _is_over(series: LinkSeries, ground: Ground, now_ms: int) -> bool:
-    """Whether the calls of the last seconds were all good: what was, is not what is."""
+    """Check whether the link had at least five calls in the last seconds and all were good."""
     counts = series.counts(now_ms - OVER_MS, now_ms)
     return counts.attempts >= 5 and not _bad(series, counts, ground)
 
 
 def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
-    """Whether bytes go to the callee and none come back: alive to the kernel, and to nobody else."""
+    """Check whether the callee receives bytes but sends none, as a hung process does."""
     counts = series.counts(now_ms - OVER_MS, now_ms)
     return counts.asked_bytes > 0 and not counts.answered_bytes and counts.span_ms >= 1_500
 
@@ -212,7 +212,7 @@ def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
 def _callee_shares(
     service: str, links: Links, into: Mapping[str, LinkSeries], ground: Ground, now_ms: int
 ) -> dict[str, float]:
-    """Which part of what fails (or lasts) on the way in, fails (or lasts) on each way out."""
+    """Return the share of incoming failures or excess latency that each outgoing link explains."""
     incoming = sum(_amount(series, ground, now_ms) for series in into.values())
     if incoming <= 0:
         return {}
@@ -226,7 +226,7 @@ def _callee_shares(
 
 
 def _amount(series: LinkSeries, ground: Ground, now_ms: int) -> float:
-    """Failures, or milliseconds beyond habit (late requests where time is not told)."""
+    """Return the recent failures, or the milliseconds above baseline (estimated if not measured)."""
     counts = _recent(series, now_ms)
     if ground is Ground.FAILURES:
         return series.failures(counts)
@@ -237,7 +237,7 @@ def _amount(series: LinkSeries, ground: Ground, now_ms: int) -> float:
 
 
 def _onset(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> int | None:
-    """Beginning of the newest unbroken run of bad counts."""
+    """Return the start of the most recent uninterrupted period with bad calls."""
     begins = sorted(
         (step.begin_ms - series.lag_ms, step.end_ms - series.lag_ms)
         for series in into.values()

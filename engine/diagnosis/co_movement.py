@@ -1,9 +1,9 @@
-"""How much of what a paged signal did another signal explains (pure).
+"""Weighting of evidence by its correlation with the metric that triggered the page. No I/O.
 
-Whoever broke moves the signal that somebody was paged about: when one gets worse so does the other.
-What is merely unusual at the same time does not. The share is the squared correlation of both as
-they hurt: an availability that falls goes with a delay that rises. It is taken over the time that is
-looked at and as much before it.
+The root cause gets worse together with the alerting metric, whereas a coincidental anomaly does
+not. The weight is the squared correlation, with both signals oriented so that higher is worse
+(falling availability matches rising latency). It covers the analysis window and an equally long
+period before it.
 """
 
 from collections.abc import Sequence
@@ -20,12 +20,12 @@ from engine.telemetry.history import History
 from engine.telemetry.rates import rated
 
 LEAST_SAMPLES = 3
-"""A line goes through any two."""
+"""Minimum number of samples, because any two points correlate perfectly."""
 _Floats = NDArray[np.float64]
 
 
 class _Signal(NamedTuple):
-    """A signal within the stretch, upwards where it gets worse."""
+    """A signal's samples within the analysis window, oriented so that higher is worse."""
 
     times_s: _Floats
     values: _Floats
@@ -34,9 +34,9 @@ class _Signal(NamedTuple):
 def heard_with(
     reasons: Sequence[Reason], history: History, page: Page, stretch: Stretch
 ) -> list[Reason]:
-    """The reasons, each as strong as the part of the paged signal that its own signal explains.
+    """Return the reasons, each scaled by its metric's squared correlation with the alerting metric.
 
-    One that rests on no metric, or on one with too few samples, stays as it is.
+    Reasons without a metric, or with too few samples, are unchanged.
     """
     stretch = stretch.with_lead
     paged = _harm(history, page.service, page.metric, stretch)
@@ -44,7 +44,7 @@ def heard_with(
         return list(reasons)
     found = []
     for reason in reasons:
-        # An edge is measured by who is at its other end.
+        # An edge's metric is stored under the service at the other end.
         own = _harm(history, reason.witness or reason.service, reason.signal, stretch)
         if reason.ground is Ground.SILENT:
             own = _silence(history, reason.service, paged)
@@ -68,7 +68,7 @@ def _harm(history: History, service: str, metric: str, stretch: Stretch) -> _Sig
 
 
 def _silence(history: History, service: str, paged: _Signal) -> _Signal:
-    """1 where nothing came of a service since the paged signal's sample before, else 0."""
+    """Return a signal that is 1 where the service sent no data between two alerting samples, else 0."""
     edges = np.concatenate(([paged.times_s[0] - history.step_s], paged.times_s))
     heard = np.zeros(len(paged.times_s), dtype=np.int64)
     for (name, _), series in history.series.items():
@@ -81,8 +81,8 @@ def _silence(history: History, service: str, paged: _Signal) -> _Signal:
 
 
 def _explained(paged: _Signal, own: _Signal) -> float:
-    """The squared correlation; 0 where one gets better as the other gets worse."""
-    # Samples of two sources are seldom of the same moment.
+    """Return the squared correlation of two signals, or 0 if the correlation is negative."""
+    # Interpolate, because two sources rarely sample at the same times.
     there = np.interp(paged.times_s, own.times_s, own.values)
     a, b = paged.values - paged.values.mean(), there - there.mean()
     size = float(np.sqrt((a @ a) * (b @ b)))

@@ -1,10 +1,9 @@
-"""Which change is to blame, or that none is (pure).
+"""Identification of the change that caused an incident, if any. No I/O.
 
-A change can only be the cause of what came after it went live, on the service that the ranking
-suspects; that much is proof by order. Beyond that everything is evidence: what its diff does
-(``engine.diagnosis.diffs``), and how soon trouble followed. "None" competes with the changes: trouble
-that comes with the calendar, the machine, or somebody else's system needs no change of ours, and the
-last deployment is usually innocent.
+A change is a candidate only if it went live before the symptoms began. It is scored by the rank of
+its service, by its diff (``engine.diagnosis.diffs``) and by how soon the symptoms followed. "No
+change" is also a candidate: expiry dates, hardware and third parties cause incidents too, and the
+last deployment is usually not at fault.
 """
 
 from collections import Counter
@@ -21,40 +20,40 @@ from engine.telemetry.history import History
 
 NONE = "none"
 NOBODY = 1.3
-"""Log odds that a change has to earn."""
+"""Log odds of "no change is responsible", which a change must exceed."""
 SOON_S = 300.0
-"""Trouble usually follows a bad change within minutes."""
+"""Typical delay between a bad change and its symptoms."""
 FIRST, NEAR, FAR = 2.0, 0.5, -3.0
-"""For a change of the best suspect, of one of the next two, of any other."""
+"""Scores for a change to the top suspect, to one of the next two, and to any other service."""
 NAMED = 1.2
-"""Of a cause, ours or not, that trouble names."""
+"""Bonus for a cause, internal or external, that the symptoms mention by name."""
 FLAG = -1.0
-"""Flags are switched often and by design harmlessly."""
+"""Penalty for flag changes, which are frequent and designed to be safe."""
 
 _FILLING = frozenset({"memory", "oom", "oomkilled", "rss", "heap", "killed", "disk", "full"})
-"""Words in which something that fills up shows."""
+"""Words that indicate resource exhaustion."""
 _EXPIRED = frozenset({"expired", "expiry", "expire", "notafter"})
-"""What comes with the calendar, and no change of ours brings."""
+"""Words that indicate an expiry, which is not caused by a change."""
 
 
 class Blame(NamedTuple):
-    """One change, with how much speaks for it."""
+    """A change with its score as the cause of an incident."""
 
     change: Change
     score: float
 
 
 class Verdict(NamedTuple):
-    """Which change is to blame."""
+    """The change that most likely caused an incident, with the scored candidates."""
 
     ref: str | None
-    """A change's, the word ``none``, or None where there is nothing to choose from."""
+    """The change's reference, ``none`` if no change is responsible, or None without candidates."""
     weighed: tuple[Blame, ...]
     onset_s: float
 
 
 def blame(history: History, ranking: Ranking, page: Page | None, onset_s: float) -> Verdict:
-    """The change to blame for what ``ranking`` found, if one is."""
+    """Return the change, if any, that caused the fault that ``ranking`` found."""
     if not history.changes or not ranking.suspects:
         return Verdict(None, (), onset_s)
     symptoms = _symptoms(ranking.suspects, page)
@@ -65,12 +64,12 @@ def blame(history: History, ranking: Ranking, page: Page | None, onset_s: float)
         (
             Blame(change, _score(change, reading, symptoms, common, places, onset_s))
             for change, reading in live
-            # When trouble began is known to a bin at best.
+            # The start time is only accurate to one bin.
             if change.at_s <= onset_s + BIN_S
         ),
         key=lambda each: -each.score,
     )
-    # One release may be listed for each region or retry. Its rows must not compete with each other.
+    # A release may be listed once per region or retry. Keep only its best entry.
     best: dict[tuple[str, str], Blame] = {}
     for each in weighed:
         best.setdefault((each.change.service, each.change.ref), each)
@@ -78,14 +77,14 @@ def blame(history: History, ranking: Ranking, page: Page | None, onset_s: float)
     ref = NONE
     if weighed:
         nobody = NOBODY + (0.0 if _EXPIRED.isdisjoint(symptoms) else NAMED)
-        # Who is less likely than all else together is not to blame: in doubt nobody is.
+        # Blame a change only if it is more likely than all the alternatives together.
         likeliest = softmax([*(each.score for each in weighed), nobody])[0]
         ref = weighed[0].change.ref if likeliest > 0.5 else NONE
     return Verdict(ref, tuple(weighed[:8]), onset_s)
 
 
 def _gone_live(changes: Sequence[Change]) -> list[tuple[Change, Reading]]:
-    """Changes that took effect: deployments with what they carry; bare commits where none are told."""
+    """Return the deployed changes with their diffs, plus the commits if none matches a deployment."""
     carried: dict[str, Change] = {c.ref: c for c in changes if c.kind == "commit"}
     effective = [change for change in changes if change.kind != "commit"]
     if not any(change.ref in carried for change in effective):
@@ -98,7 +97,7 @@ def _gone_live(changes: Sequence[Change]) -> list[tuple[Change, Reading]]:
 
 
 def _symptoms(suspects: Sequence[Suspect], page: Page | None) -> frozenset[str]:
-    """The words in which trouble shows."""
+    """Return the words in the top three suspects' signals and in the page."""
     told = [reason.signal for suspect in suspects[:3] for reason in suspect.reasons]
     told += [page.metric, page.summary] if page is not None else []
     return frozenset(word for text in told for word in words_of(text))
@@ -115,7 +114,7 @@ def _score(
     place = places.get(change.service, 99) if change.service else 1
     score = FIRST if place == 0 else NEAR if place <= 2 else FAR
     if Risk.GROWTH not in reading.risks or _FILLING.isdisjoint(symptoms):
-        # What fills up takes its time.
+        # Penalize old changes, except for leaks, which take time to show.
         score -= log1p(max(0.0, onset_s - change.at_s) / SOON_S)
     if change.kind in ("flag", "config") and not reading.changed:
         score += FLAG

@@ -1,10 +1,9 @@
-"""How far every metric is off its habit, both ways, over one stretch of time (pure, vectorised).
+"""Two-sided deviation of each metric from its baseline in a time window. Vectorised, no I/O.
 
-Habit is the median of what came before; its scale on either side is the larger of the median
-absolute deviation and the distance of the outer 2.5 %, so that a signal that often jumps has to
-jump further, and never below a share of the signal's own size, so that a constant one is not
-infinitely surprised (two-sided robust deviation with a relative floor; compare BARO, FSE 2024,
-which looks upwards only). Everything is relative to the signal's own habit: units cancel out.
+The baseline is the median of the earlier samples. The scale on each side is the larger of the
+median absolute deviation and the distance to the outer 2.5 %, so a spiky signal needs a larger
+spike. The scale has a floor relative to the signal's size, so a constant signal does not get an
+infinite score. The result has no unit. Compare BARO (FSE 2024), which only considers increases.
 """
 
 from collections.abc import Iterable
@@ -17,58 +16,58 @@ from engine.senses.sample import NORMAL_MAD
 from engine.telemetry.history import Series
 
 LEAST_BEFORE = 8
-"""Samples that make a habit."""
+"""Minimum number of samples for a baseline."""
 MOST_BEFORE = 1_024
 RELATIVE_FLOOR = 0.05
-"""Share of the median below which no scale goes."""
+"""Minimum scale as a share of the median."""
 RANGE_FLOOR = 0.02
-"""Share of the largest value seen: bounds how surprising a change of a constant signal can be."""
+"""Minimum scale as a share of the largest value. Caps the score when a constant signal changes."""
 _NORMAL_TAIL = 1.96
 
 Floats = NDArray[np.float64]
 
 
 class Deviation(NamedTuple):
-    """One signal's deviation over a stretch; both directions, each 0 or more."""
+    """A signal's upward and downward deviation in the analysis window. Both are at least 0."""
 
     up: float
-    """How many scales above habit: of the second largest sample, for one alone may be noise."""
+    """Scales above the baseline. Uses the second largest sample, because the largest may be noise."""
     down: float
     up_amount: float
-    """What was above habit, in the signal's own unit: mean over the stretch."""
+    """Mean excess over the baseline in the window, in the signal's unit."""
     down_amount: float
     habit: float
     now: float
-    """Median over the stretch."""
+    """Median in the analysis window."""
 
 
 class Stretch(NamedTuple):
-    """The time that is looked at; everything before it is habit."""
+    """The time range to diagnose. Earlier samples form the baseline."""
 
     from_s: float
     to_s: float
     focus_s: float | None = None
-    """When somebody was paged, if somebody was."""
+    """Time of the page, if there was one."""
 
     @property
     def with_lead(self) -> "Stretch":
-        """The same and as much before it: a page may come late, and its beginning tells most."""
+        """The window extended backwards to twice its length, to include the onset if the page was late."""
         return self._replace(from_s=2.0 * self.from_s - self.to_s)
 
 
 class Cut(NamedTuple):
-    """One signal, before and within the stretch."""
+    """A signal's samples, split into those before and those within the analysis window."""
 
     before: Floats
     within: Floats
     focus: int = -1
-    """Place within of the sample that was paged about; -1 where none was."""
+    """Index in ``within`` of the sample that triggered the page, or -1."""
 
 
 def cut(series: Series, from_s: float, to_s: float, focus_s: float | None = None) -> Cut:
-    """The samples before ``from_s`` (the newest ``MOST_BEFORE``) and within ``from_s..to_s``.
+    """Split a series into up to ``MOST_BEFORE`` baseline samples and those in ``from_s..to_s``.
 
-    ``focus_s`` is when somebody was paged: the newest sample by then is known not to be chance.
+    ``focus_s`` is the time of the page. The latest sample at that time is not treated as noise.
     """
     times = np.frombuffer(series.times_s, dtype=np.float64)
     values = np.frombuffer(series.values, dtype=np.float64)
@@ -84,7 +83,7 @@ def cut(series: Series, from_s: float, to_s: float, focus_s: float | None = None
 def deviations(
     cuts: Iterable[Cut], relative_floor: float = RELATIVE_FLOOR
 ) -> list[Deviation | None]:
-    """The deviation of each; None where there is no habit to compare with, or nothing within."""
+    """Return each signal's deviation, or None if it has no baseline or no samples in the window."""
     listed = list(cuts)
     found: list[Deviation | None] = [None] * len(listed)
     alike: dict[tuple[int, int, int], list[int]] = {}
@@ -101,7 +100,7 @@ def deviations(
 
 
 def _of_alike(before: Floats, within: Floats, focus: int, relative_floor: float) -> list[Deviation]:
-    """Deviations of signals with equally many samples, one a row."""
+    """Return the deviations of signals with equal sample counts, given as one signal per row."""
     ordered = np.sort(before, axis=1)
     habit = np.median(ordered, axis=1)
     spread = NORMAL_MAD * np.median(np.abs(before - habit[:, None]), axis=1)
@@ -126,7 +125,7 @@ def _of_alike(before: Floats, within: Floats, focus: int, relative_floor: float)
 
 
 def _quantile(ordered: Floats, share: float) -> Floats:
-    """Linear interpolation between the neighbours, of rows that are in order."""
+    """Return the quantile of each sorted row, by linear interpolation."""
     place = share * (ordered.shape[1] - 1)
     below = int(place)
     above = min(below + 1, ordered.shape[1] - 1)
@@ -136,7 +135,10 @@ def _quantile(ordered: Floats, share: float) -> Floats:
 
 
 def _typical_peak(rows: Floats, focus: int) -> Floats:
-    """The second largest of each row, or what was paged about; a single sample counts half."""
+    """Return each row's second largest value, or the value that triggered the page if larger.
+
+    If a row has only one sample, half of its value is used.
+    """
     if focus >= 0:
         paged: Floats = np.maximum(_typical_peak(rows, -1), rows[:, focus])
         return paged

@@ -1,10 +1,9 @@
-"""What a change changes, read from its diff: behaviour, or only looks (pure).
+"""Risk analysis of a diff: whether it changes behaviour or is only cosmetic. No I/O.
 
-A refactoring moves words about; what it removes it adds again. So the two sides of a diff are
-compared as bags of words, and only what is left over counts. Of that, some things are known to
-break services: a limit, time-out or pool that got another value, a guard or a retry that is gone,
-a query or a call that came in, a name that nothing else knows. Everything is read as words; nothing
-of a diff is ever carried out or passed on.
+A refactoring adds the same words that it removes, so the two sides are compared as bags of words
+and only the difference counts. Known risks include a changed limit, timeout or pool size, a removed
+guard or retry, a new query or call, and a changed name. A diff is only read as text; it is never
+executed or forwarded.
 """
 
 import re
@@ -32,26 +31,26 @@ _LOGGING = re.compile(r"(?i)\b(?:log|logger|logging|print|printf|debug|info|warn
 
 
 class Risk(StrEnum):
-    """A way in which changes are known to break services."""
+    """A type of change that is known to break services."""
 
     BOUND = "bound"
-    """A limit, time-out, size or interval has another value."""
+    """A limit, timeout, size or interval was changed."""
     GUARD = "guard"
-    """A check for what may be missing is gone."""
+    """A check for a missing value was removed."""
     RETRY = "retry"
-    """Waiting, retrying or letting go again works otherwise."""
+    """Backoff, retry or cleanup logic was changed."""
     QUERY = "query"
-    """Data is asked for that was not, or in a loop."""
+    """A query was added, possibly in a loop."""
     TRUST = "trust"
-    """Identity, encryption or permission is arranged otherwise."""
+    """Authentication, encryption or permissions were changed."""
     GROWTH = "growth"
-    """Something is kept for every request, and nothing lets go of it."""
+    """Data is stored for every request and never released."""
     NAME = "name"
-    """A text by which others know something reads otherwise: a field, a key, a route."""
+    """A string that other code relies on was changed, such as a field, key or route."""
     DEPENDENCY = "dependency"
-    """Another release of somebody else's code: to blame where trouble names it."""
+    """A dependency was updated. It is blamed only if the symptoms mention it."""
     BEHAVIOUR = "behaviour"
-    """Something else is done than before; one cannot say what."""
+    """Behaviour changed in a way that fits no other category."""
 
 
 _BOUNDS = frozenset([
@@ -86,45 +85,45 @@ _TEXT = re.compile(r"""["'`]([\w.:/-]{2,60})["'`]""")
 
 
 class Reading(NamedTuple):
-    """What one diff does."""
+    """The risks and words found in one diff."""
 
     risks: dict[Risk, float]
-    """How much of each, 0 and up; empty where it changes no behaviour that one could name."""
+    """Non-negative score of each risk. Empty if no recognizable behaviour changed."""
     changed: frozenset[str]
-    """Words that are on one side more often than on the other."""
+    """Words whose counts differ between the removed and the added lines."""
     touched: frozenset[str]
-    """All its words, its files' names included."""
+    """All words in the diff, including those in its file names."""
     cosmetic: bool
-    """Only looks, words for people, tests, or patches of libraries."""
+    """Whether only styling, documentation, tests or dependency versions changed."""
 
 
 class Changed(msgspec.Struct, frozen=True):
-    """A line that was added or removed."""
+    """A line that a diff adds or removes."""
 
     number: int
     text: str
-    """With its sign."""
+    """The line, including its leading ``+`` or ``-``."""
 
 
 def is_changed(line: str) -> bool:
-    """Whether a line of a diff adds or removes something: the name of a file does not, ``---flag`` does."""
+    """Check whether a diff line adds or removes text. File headers do not; ``---flag`` does."""
     names_file = line[:4].rstrip() in ("+++", "---")
     return line[:1] in ("+", "-") and not names_file and bool(line[1:].strip())
 
 
 def changed_lines(change: str) -> Iterator[Changed]:
-    """The changed lines of a diff, with their numbers in it."""
+    """Yield the added and removed lines of a diff, with their line numbers in the diff."""
     lines = enumerate(change.splitlines()[:MAX_LINES], 1)
     return (Changed(number, line) for number, line in lines if is_changed(line))
 
 
 def words_of(text: str) -> list[str]:
-    """The words of a text, apart at every capital and underscore, in lower case."""
+    """Split text into lower-case words, also at capitals and underscores."""
     return [word.lower() for word in _WORD.findall(text[:MAX_DIFF])]
 
 
 def read_diff(diff: str, files: Iterable[str], summary: str) -> Reading:
-    """What a change does, by its diff where there is one, and else by what it says of itself."""
+    """Analyse a change from its diff or, without a diff, from its file names and summary."""
     named = list(files)[:MAX_FILES]
     removed, added = _sides(diff[:MAX_DIFF])
     gone, new = Counter(words_of(removed)), Counter(words_of(added))
@@ -146,7 +145,7 @@ def read_diff(diff: str, files: Iterable[str], summary: str) -> Reading:
 
 
 def _sides(diff: str) -> tuple[str, str]:
-    """The removed and the added lines, each joined; those that only log are left out."""
+    """Return the removed and the added lines as two strings, without logging statements."""
     lines = [it for it in diff.splitlines() if is_changed(it) and not _LOGGING.search(_code(it))]
     removed, added = ("\n".join(_code(it[1:]) for it in lines if it[0] == sign) for sign in "-+")
     return removed, added
@@ -160,13 +159,13 @@ def _code(line: str) -> str:
 
 
 def _risks(removed: str, added: str, less: Counter[str], more: Counter[str]) -> dict[Risk, float]:
-    """How much of each risk is in what is left over."""
+    """Score each risk from the words that differ between the removed and the added lines."""
     net = {*less, *more}
     numbers = sum(bool(_NUMBER.match(word)) for word in net)
     near = {*words_of(removed), *words_of(added)}
     risks: dict[Risk, float] = {}
     replaced = any(_NUMBER.match(word) for word in less)
-    # What never had a bound gets none that is too tight.
+    # Count only limits that were replaced or removed, not newly added ones.
     if numbers and near & _BOUNDS and (replaced or set(less) & _BOUNDS):
         risks[Risk.BOUND] = 1.0 + 0.5 * bool(net & _BOUNDS)
     checks_gone = less["if"] + less["nil"] + less["null"] + less["none"] + less["default"]

@@ -1,59 +1,59 @@
-"""One reason for or against a service, in odds, with what it rests on (pure)."""
+"""Types for evidence that a service is, or is not, the root cause. No I/O."""
 
 from enum import StrEnum
 from math import log
 from typing import NamedTuple
 
 MOST_OF_GROUND = 8.0
-"""Nats: no kind of trouble says more, however many witnesses it has."""
+"""Maximum weight, in nats, of one type of evidence, however many signals show it."""
 LEAST_WEIGHT = 0.05
-"""Whatever says less is not worth telling."""
+"""Evidence with a lower weight is not reported."""
 
 
 class Ground(StrEnum):
-    """What kind of trouble a reason is about."""
+    """The type of symptom that a piece of evidence is based on."""
 
     TIME = "time"
-    """Answers come late, and none of its own calls explains it."""
+    """The service responds slowly, and its outgoing calls do not explain the delay."""
     WAY = "way"
-    """Calls to it or from it lose time on the way."""
+    """Calls to or from the service are delayed in transit."""
     FAILURES = "failures"
     LINES = "lines"
-    """Its log says something new, or louder."""
+    """The service logs new messages, or more high-severity ones."""
     MISSING = "missing"
-    """It stopped making calls that it used to make."""
+    """The service stopped making calls that it used to make."""
     RESOURCE = "resource"
     SILENT = "silent"
-    """It says nothing any more."""
+    """The service stopped sending telemetry."""
     CALLS = "calls"
-    """Calls to it are counted one by one, and fail or come late for no reason below it."""
+    """Request counts show failed or slow calls to the service that no dependency explains."""
     GONE = "gone"
-    """Its run is over, or does not answer: by the orchestrator's word, or asked by ourselves."""
+    """The process has exited or does not respond, according to the orchestrator or a health check."""
     EVENTS = "events"
-    """Its orchestrator says what keeps its runs from working."""
+    """The orchestrator reports why the service's instances do not work."""
     ALERT = "alert"
-    """Another system's alert about it fires."""
+    """An external alert is firing for the service."""
     RUNNING_OUT = "running out"
-    """It uses up something bounded."""
+    """The service is exhausting a limited resource."""
     CHANGE = "change"
-    """Its trouble began when it was changed."""
+    """The symptoms began when the service was changed."""
 
 
 class Reason(NamedTuple):
-    """One piece of evidence for a service."""
+    """One piece of evidence that a service is the root cause."""
 
     service: str
     ground: Ground
     weight: float
-    """Natural-log odds, before grounds are weighed against each other."""
+    """Natural-log odds, before the weight of the evidence type is applied."""
     signal: str
-    """The metric, operation or template that shows it."""
+    """The metric, operation or log template that shows the symptom."""
     witness: str = ""
-    """The other end of the edge where an edge shows it."""
+    """The service at the other end, if the symptom was measured on an edge."""
     template: int = 0
-    """Number of the log template, where it is one."""
+    """ID of the log template, for evidence from logs."""
 
 
 def surprise(deviation: float) -> float:
-    """Natural-log likelihood ratio of a deviation, for noise with heavy tails (Student's t, 2 degrees)."""
+    """Return a deviation's log-likelihood ratio under heavy-tailed noise (Student's t, 2 d.f.)."""
     return log(1.0 + deviation * deviation / 2.0)

@@ -1,8 +1,8 @@
-"""What only a live system tells: whether a run is there, answers, was replaced, runs out (pure).
+"""Evidence from live state: process status, health checks, releases and forecasts. No I/O.
 
-The orchestrator's word, health questions, other systems' alerts and this system's own forecasts are
-typed evidence about one service each. What changed last is evidence where trouble of its own began
-after the change, and nothing elsewhere: a harmless release beside the fault earns nothing.
+Orchestrator status, health checks, external alerts and exhaustion forecasts are each evidence about
+one service. A recent change counts only if that service's own symptoms began after it, so an
+unrelated release gets no weight.
 """
 
 from collections import Counter
@@ -17,90 +17,106 @@ from engine.vocabulary import SignalKind
 
 ONSET_SLACK_MS = 3_000
 LATEST_ONSET_MS = 60_000
-"""A release whose failures begin later than this after it went live is not blamed for its change."""
+"""A release is not blamed for failures that begin more than this long after it went live."""
 LATEST_SAID_MS = 600_000
-"""The same where its orchestrator says that no run of it works: it tries again and again before it says so."""
+"""Maximum delay from a release to an orchestrator report that no instance works.
+
+It is long because the orchestrator retries several times before it reports the failure.
+"""
 STARTED_MS = 60_000
-"""From when a pod is made until its program runs."""
+"""Time allowed from the creation of a pod to the start of its program."""
 GONE = (0.0, 2.0, 5.0)
-"""By how many times in a row the status said so; the last for all more."""
+"""Weight by the number of consecutive "down" statuses. The last applies to all higher counts."""
 NOT_ANSWERING = 1.5
 MOST_NOT_ANSWERING = 4.5
 SURELY_STUCK = 6
-"""Questions without an answer: two on a fleet of one's own, where each counts for three; a halted process has as many."""
+"""Count of unanswered health checks at which a service is considered hung.
+
+On a user's fleet each check counts as three, so two are enough. A stopped process gets this count directly.
+"""
 UNWELL = 0.5
 MOST_UNWELL = 1.0
 TLS_FAILURE = 8.0
-"""No other service can cause it, and the requests that others no longer receive are its effect."""
+"""Weight of a TLS failure. No other service can cause one, and it explains their lost traffic."""
 ALERTED = 5.0
-"""Of an alert in another system, or a log line in plain words: enough to stand out alone, less than
-what was seen here."""
+"""Weight of an external alert or of a log line that names the cause.
+
+It is enough to make a suspect on its own, but lower than the weight of a direct observation.
+"""
 RUNNING_OUT = 6.0
-"""Of a forecast: nothing that hurts yet outweighs it, and what hurts shows on every caller too."""
+"""Weight of a forecast that a resource will run out.
+
+It outweighs minor symptoms. A fault with real impact also gets evidence from every caller.
+"""
 HINT = 0.25
-"""Of each further alert or victim, and of an error that is new while the log was not followed for long
-enough to say more: it decides between equals."""
+"""Tie-breaking weight of each extra alert or affected service, and of an unconfirmed new error.
+
+A new error is unconfirmed while the log has not been followed for long enough.
+"""
 COMPLAINT = 6.0
-"""Of an object that the orchestrator names: more than that a run is over, which others may have caused."""
+"""Weight of an object that the orchestrator reports as faulty.
+
+It exceeds the weight of an exited process, which another service may have caused.
+"""
 SYMPTOM = 4.0
-"""Of a run that ends or is not ready, for whatever reason."""
+"""Weight of an instance that exits or is not ready for an unknown reason."""
 RUNS_AGAIN = 0.6
-"""Of what one service's pods did of late, where another has none that works."""
+"""Discount for a service with some working pods, when another service has none."""
 LEAST_COMPLAINT = 0.5
 MOST_VICTIMS = 4
 
 
 class Fact(NamedTuple):
-    """What is known of one service beside its calls."""
+    """The live state of one service, apart from its request counts."""
 
     service: str
     gone: int = 0
-    """How many times in a row its status said gone."""
+    """Number of consecutive status reports in which the service was down."""
     gone_ms: int | None = None
-    """Since when."""
+    """Time at which the service went down."""
     refused: int = 0
-    """Health questions refused in a row."""
+    """Number of consecutive refused health checks."""
     silent: int = 0
-    """Health questions without an answer in a row."""
+    """Number of consecutive unanswered health checks."""
     works_on: bool = False
-    """Whether it is late with its answers, or goes on asking others: then it lacks time, and does not hang."""
+    """Whether the service still responds slowly or makes calls, so it is overloaded but not hung."""
     answers_somebody: bool = False
-    """Of a store: whether it gives word to any of its callers; then it does not hang."""
+    """For a data store, whether it responds to any caller, which shows that it is not hung."""
     unwell: int = 0
-    """Health questions answered with a failure in a row."""
+    """Number of consecutive health checks that returned a failure."""
     alerts: int = 0
-    """Alerts of other systems that fire about it."""
+    """Number of external alerts that are firing for the service."""
     alerted_ms: int | None = None
-    """When the first of them began."""
+    """Start time of the earliest firing alert."""
     running_out: str = ""
-    """What of it is on its way to its limit; empty for nothing."""
+    """The resource that is approaching its limit, or empty."""
     running_out_ms: int | None = None
-    """Since when."""
+    """Time at which the resource began to approach its limit."""
     changed_ms: int | None = None
-    """When its last release change went live, if that is not long ago."""
+    """Time at which the latest release went live, if it is recent."""
     new_template: str = ""
-    """Of an error that its log did not hold before its trouble began."""
+    """Template of an error message that first appeared after the symptoms began."""
     complaints: tuple[Complaint, ...] = ()
-    """What its orchestrator says keeps its runs from working, the strongest first."""
+    """The orchestrator's findings on why the service's instances do not work, strongest first."""
     named_cause: bool = False
-    """Whether its own log names what is wrong, in words that only people can act on."""
+    """Whether the service's log names a cause that only a person can fix."""
     inside: Inside = Inside()
     stands_still: bool = False
-    """Whether what it has to do waits, and only gets more."""
+    """Whether the service's backlog is stalled and growing."""
     fails_tls: bool = False
-    """Whether the probe or its health check cannot establish TLS with it."""
+    """Whether the probe or the health check cannot establish TLS with the service."""
     is_halted: bool = False
     """Whether a signal has stopped its process. No dependency can be the reason for that."""
 
     @property
     def newest_change_ms(self) -> int | None:
-        """When it was last changed, by a release or a configuration."""
+        """Time of the latest release or configuration change."""
         changes = [at for at in (self.changed_ms, self.inside.settings_ms) if at is not None]
         return max(changes, default=None)
 
     @property
     def is_reconfigured(self) -> bool:
-        """Whether that was a configuration."""
+        """Whether the latest change was a configuration change."""
         return self.inside.settings_ms is not None and (
             self.inside.settings_ms == self.newest_change_ms
         )
@@ -110,7 +126,7 @@ _UNCONNECTED = Graph({}, {})
 
 
 def onset_ms(trouble: Trouble, fact: Fact) -> int | None:
-    """When a service's trouble began, by its calls or by what else is known of it."""
+    """Return when a service's symptoms began, from its request counts or its live state."""
     began = [trouble.onset_ms, fact.gone_ms, fact.alerted_ms]
     known = [at_ms for at_ms in began if at_ms is not None]
     if not known and fact.running_out_ms is not None:
@@ -119,11 +135,11 @@ def onset_ms(trouble: Trouble, fact: Fact) -> int | None:
 
 
 def follows_change(trouble: Trouble, fact: Fact) -> bool:
-    """Whether the service's trouble began after it was last changed, and soon."""
+    """Check whether the service's symptoms began shortly after its latest change."""
     began_ms, changed_ms = onset_ms(trouble, fact), fact.newest_change_ms
     said = _brought_by_release(fact)
     if changed_ms is not None and began_ms is None and said is not None:
-        # Pods that never work are told of since they were made; a release counts since it runs.
+        # A finding about a pod dates from its creation, but a release dates from its start.
         began_ms = changed_ms if abs(said.since_ms - changed_ms) <= STARTED_MS else said.since_ms
     if changed_ms is None or began_ms is None:
         return False
@@ -132,7 +148,7 @@ def follows_change(trouble: Trouble, fact: Fact) -> bool:
 
 
 def _brought_by_release(fact: Fact) -> Complaint | None:
-    """What its orchestrator says that none of its runs works for, and a release may have brought."""
+    """Return the first finding that affects all instances and that a release could have caused."""
     said = (it for it in fact.complaints if not it.serves and it.meaning.release_may_bring)
     return next(said, None)
 
@@ -140,7 +156,7 @@ def _brought_by_release(fact: Fact) -> Complaint | None:
 def fact_reasons(
     facts: Mapping[str, Fact], seen: Mapping[str, Trouble], graph: Graph = _UNCONNECTED
 ) -> list[Reason]:
-    """What the facts of each service say of that very service."""
+    """Return the evidence that each service's live state gives about that service."""
     found = []
     is_down = any(it.complaints and _is_down(it.complaints[0]) for it in facts.values())
     victims = Counter(fact.complaints[0].thing for fact in facts.values() if fact.complaints)
@@ -172,10 +188,11 @@ def fact_reasons(
 def left_waiting(
     facts: Mapping[str, Fact], graph: Graph, now_ms: int, among: Collection[str] | None = None
 ) -> frozenset[str]:
-    """Who needs a service that has just gone or is surely stuck, of those ``among`` whom the cause is.
+    """Return the callers that depend on a service that has just gone down or is hung.
 
-    Whatever he shows then, time, failures, open files or alerts, he would show for that alone, and
-    far more loudly than a service can that does nothing.
+    ``among`` restricts the failed services to consider. The outage alone explains any latency,
+    failures, open files or alerts of these callers, which often look worse than the idle failed
+    service.
     """
     return frozenset(
         caller
@@ -188,7 +205,7 @@ def left_waiting(
 
 def _is_out(fact: Fact, now_ms: int) -> bool:
     if fact.gone_ms is not None:
-        # Without one that has been gone for long the others have got along.
+        # The callers of a service that has been down for long evidently work without it.
         return fact.gone > 1 and now_ms - fact.gone_ms <= LATEST_ONSET_MS
     return max(fact.silent, fact.refused) >= SURELY_STUCK
 
@@ -198,7 +215,7 @@ def _is_down(complaint: Complaint) -> bool:
 
 
 def _is_partial(complaint: Complaint) -> bool:
-    """Whether one node or one run of several is concerned, and others serve meanwhile."""
+    """Check whether a finding affects only one node or instance while others keep serving."""
     is_one = complaint.meaning.restart_may_mend or complaint.kind is ComplaintKind.NODE
     return complaint.serves and is_one
 
@@ -206,10 +223,10 @@ def _is_partial(complaint: Complaint) -> bool:
 def _complaint(
     fact: Fact, below: Sequence[Fact], victims: Mapping[str, int], *, is_down: bool
 ) -> float:
-    """How much the orchestrator's reason says, beyond its word that the run is over.
+    """Return the weight that the orchestrator's finding adds to that of a "down" status.
 
-    What ends or is not ready may suffer from something ``below`` it that does not work either. What
-    accounts for several ``victims`` says a little more than what has one.
+    An instance that exits or is not ready gets little weight if a dependency in ``below`` is also
+    failing. A finding that explains several services (``victims``) gets slightly more.
     """
     if not fact.complaints:
         return 0.0
@@ -239,16 +256,16 @@ def _lines(fact: Fact, trouble: Trouble) -> float:
 
 
 def _depends(caller: str, callee: str, graph: Graph) -> bool:
-    """Whether ``caller`` reaches ``callee``, and is not reached by it."""
+    """Check whether ``caller`` depends on ``callee``, directly or not, and not the reverse."""
     above = graph.reached_by.get(callee, frozenset())
     return caller != callee and caller in above and callee not in graph.reached_by.get(caller, ())
 
 
 def _liveness(fact: Fact, trouble: Trouble, below: Sequence[Fact]) -> float:
-    """How much says that its run is over or stuck.
+    """Return the weight of the evidence that a service is down or hung.
 
-    Many health pages ask all that the service depends on. So one that is not well says nothing of its
-    own service while something ``below`` it does not live or does not answer either.
+    Many health checks also test the service's dependencies. A failed check is therefore ignored
+    while a dependency in ``below`` is down or unresponsive.
     """
     if fact.fails_tls:
         return TLS_FAILURE

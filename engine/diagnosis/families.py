@@ -1,10 +1,9 @@
-"""What a metric measures, and of whom, by the words in its name (pure).
+"""Classification of metrics by the words in their names. No I/O.
 
-Names of metrics follow customs (OpenTelemetry's semantic conventions, Prometheus' naming rules,
-CloudWatch): ``latency``, ``errors_total``, ``cpu_utilization``. The words only choose between a
-few classes, of which each is read in its own way; a name that says nothing is read as an unknown
-quantity. A name of another service inside a metric's name makes it a signal of the edge between
-the two. Names of services mean nothing.
+Metric names follow conventions (OpenTelemetry, Prometheus, CloudWatch), such as ``latency``,
+``errors_total`` and ``cpu_utilization``. The words select one of a few categories; a name without
+known words is classed as unknown. A metric whose name contains another service's name describes the
+edge between the two services. Service names never affect the category.
 """
 
 import re
@@ -16,39 +15,39 @@ MAX_NAME = 200
 
 
 class Measure(StrEnum):
-    """How a metric is read."""
+    """The category of a metric, which determines how its values are interpreted."""
 
     LATENCY = "latency"
-    """Time: more is worse, and adds up along calls."""
+    """Latency. Higher is worse, and it accumulates along calls."""
     FAILURES = "failures"
-    """What went wrong: more is worse, and adds up along calls."""
+    """Errors. Higher is worse, and they propagate along calls."""
     AVAILABILITY = "availability"
-    """What went right, as a share: less is worse."""
+    """Success ratio. Lower is worse."""
     TRAFFIC = "traffic"
-    """How much is asked for; what it means depends on who stopped asking."""
+    """Request volume. The meaning of a drop depends on which caller stopped."""
     RESOURCE = "resource"
-    """What a service uses: its own matter."""
+    """Resource usage, which is attributed to the service itself."""
     ACTIVITY = "activity"
-    """What a service does below what is asked of it: bytes, system calls."""
+    """Low-level activity, such as bytes transferred or system calls."""
     UNKNOWN = "unknown"
 
 
 class Family(NamedTuple):
-    """Metrics of the same name over all services."""
+    """All metrics with the same name, across services."""
 
     name: str
     measure: Measure
     outward: bool
-    """Whether it is measured where calls leave a service, so that it tells of others."""
+    """Whether the metric measures outgoing calls, and so describes other services."""
 
 
 class View(NamedTuple):
-    """Whose trouble a signal shows, and who saw it."""
+    """The service that a metric describes, and the service that observed it."""
 
     family: Family
     subject: str
     witness: str
-    """Another service than the subject where an edge was measured, else the subject."""
+    """The other service if the metric describes an edge, otherwise the subject."""
 
 
 _WORDS: tuple[tuple[Measure, frozenset[str]], ...] = (
@@ -90,14 +89,14 @@ _OTHER = "*"
 
 
 def family(name: str) -> Family:
-    """How metrics of this name are read."""
+    """Classify a metric by the words in its name."""
     words = {word.lower() for word in _SPLIT.split(name[:MAX_NAME]) if word}
     measure = next((measure for measure, known in _WORDS if words & known), Measure.UNKNOWN)
     return Family(name, measure, bool(words & _OUTWARD))
 
 
 class Views:
-    """Reads metrics of one system: remembers each name, and knows who calls whom."""
+    """Attributes metrics to services using the call graph. Caches each name's classification."""
 
     def __init__(self, services: Sequence[str], callees: Mapping[str, Collection[str]]) -> None:
         longest_first = sorted(services, key=lambda name: (-len(name), name))
@@ -107,13 +106,13 @@ class Views:
         self._families: dict[str, Family] = {}
 
     def of(self, service: str, metric: str) -> View:
-        """Whose trouble ``metric`` of ``service`` shows."""
+        """Return which service is described by ``metric`` as reported by ``service``."""
         found = self._inside.search(metric)
         if found is None or found[0] == service:
             return View(self._family(metric), service, service)
         other = found[0]
         name = metric.replace(other, _OTHER)
-        # An edge tells of the one who is called.
+        # An edge's metric describes the callee.
         if service in self._callees.get(other, ()):
             return View(self._family(name), service, other)
         return View(self._family(name), other, service)

@@ -1,4 +1,4 @@
-"""The answer to "what broke?": a ranking with its confidence, or that nothing did (pure)."""
+"""Entry point of root cause analysis: ranked suspects with a confidence, or no result. No I/O."""
 
 from collections.abc import Collection, Mapping, Sequence
 from math import exp, log
@@ -16,32 +16,32 @@ from engine.telemetry.history import History
 from engine.telemetry.rates import rated
 
 LEAD_STEPS = 2
-"""Trouble that somebody noticed began up to so many samples before."""
+"""Number of samples by which a fault may precede the time at which it was noticed."""
 CHANCE = 0.05
-"""A paged value that habit exceeds as often as this may be chance: the level of the test."""
+"""Significance level for the test of whether the alerting value differs from its baseline."""
 PLAIN = 2.0
-"""Odds of the best suspect that make trouble plain, whatever the paged signal itself did."""
+"""Top suspect's score at which the fault counts as real, whatever the alerting metric shows."""
 RULED_OUT = 0.05
 MOST_RULED_OUT = 8
 _HEARD_OF = (Ground.ALERT, Ground.LINES)
 
 
 class Finding(NamedTuple):
-    """What diagnosis found."""
+    """The result of a root cause analysis."""
 
     ranking: Ranking
     confidence: float
-    """Probability that the first of the ranking is the cause."""
+    """Probability that the top suspect is the root cause."""
     stretch: Stretch
 
     @property
     def conclusive(self) -> bool:
-        """Whether anything is found at all."""
+        """Whether the analysis found any suspect."""
         return bool(self.ranking.suspects)
 
     @property
     def ruled_out(self) -> tuple[Suspect, ...]:
-        """Services that look bad and are not the cause, worst looking first."""
+        """Services that show symptoms but are not the root cause, most affected first."""
         best = self.ranking.suspects[0].score if self.conclusive else 0.0
         looked = [s for s in self.ranking.suspects[1:] if s.score < RULED_OUT * best]
         return tuple(sorted(looked, key=lambda s: -s.suffered)[:MOST_RULED_OUT])
@@ -61,13 +61,15 @@ def find(
     weights: Mapping[Ground, float] = GROUND_WEIGHT,
     excused: Collection[str] = (),
 ) -> Finding:
-    """What broke at about ``since_s``, as far as is known at ``now_s``.
+    """Find the root cause of a fault at about ``since_s``, using data up to ``now_s``.
 
-    ``told`` says that ``since_s`` is when it began; else it is when somebody noticed. With a page
-    the question is about the paged signal: unless that, or what it depends on, is off its habit,
-    nothing is found. ``known`` are reasons from what no history holds: calls that are counted one
-    by one (``engine.diagnosis.calls``) and facts about a live system (``engine.diagnosis.facts``).
-    Against those who are ``excused`` only these count, and neither an alert nor their log.
+    ``told`` means that ``since_s`` is the start of the fault, not the time it was noticed. With a
+    ``page``, nothing is found unless the alerting metric or one of its dependencies deviates from
+    its baseline.
+
+    ``known`` is evidence from outside ``history``: request counts (``engine.diagnosis.calls``) and
+    live state (``engine.diagnosis.facts``). For ``excused`` services only ``known`` evidence
+    counts, without alerts and logs.
     """
     lead_s = 0.0 if told else LEAD_STEPS * history.step_s
     stretch = Stretch(since_s - lead_s, now_s, page.at_s if page is not None else None)
@@ -83,7 +85,7 @@ def find(
 
 
 def _is_real(history: History, page: Page, stretch: Stretch, best: Suspect) -> bool:
-    """Whether the paged signal is off its habit by more than chance, or trouble is plain anyway."""
+    """Check whether the alerting metric deviates significantly, or the top score is high enough."""
     if best.score >= PLAIN:
         return True
     series = history.series.get((page.service, page.metric))
@@ -107,12 +109,14 @@ def _is_real(history: History, page: Page, stretch: Stretch, best: Suspect) -> b
 LEAD_WEIGHT = 1.6
 STRENGTH_WEIGHT = 0.5
 DOUBT = -0.6
-"""Log odds of being right as a function of the lead over the second and of the best score: three
-numbers set by hand; how they hold is measured in ``docs/diagnosis.md``."""
+"""Coefficients of the confidence model, for the lead over the runner-up and for the top score.
+
+The three values are set by hand. ``docs/diagnosis.md`` reports their calibration.
+"""
 
 
 def confidence(scores: Sequence[float]) -> float:
-    """Probability that the first is the cause; ``scores`` are the ranking's, best first."""
+    """Return the probability that the top suspect is the root cause, given scores in descending order."""
     first, second = scores[0], scores[1] if len(scores) > 1 else LEAST_WEIGHT
     lead = log(first / max(second, LEAST_WEIGHT))
     odds = DOUBT + LEAD_WEIGHT * lead + STRENGTH_WEIGHT * log(1.0 + first)

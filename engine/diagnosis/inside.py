@@ -1,7 +1,7 @@
-"""What the inside of a service says: its settings, who waits in it, what is full, how much is asked (pure).
+"""Evidence from a service's internal state: configuration, locks, capacity and load. No I/O.
 
-All of it comes from the orchestrator's status and from counted calls. Each names a kind of fault by itself,
-and one that no restart mends.
+The data comes from the orchestrator's status and from request counts. Each item identifies a type
+of fault that a restart does not fix.
 """
 
 from collections.abc import Iterator, Mapping
@@ -12,19 +12,22 @@ from engine.diagnosis.evidence import Ground, Reason
 from engine.vocabulary import FaultKind
 
 TOLD = 7.0
-"""Of a session that others wait for, or a store without room: as good as its orchestrator's reason for a
-run that does not work."""
+"""Weight of a blocking session or a full data store, on a par with an orchestrator finding."""
 FLOODED = 3.0
 SURELY = 14.0
-"""Against every other kind of fault: what is told in so many words is not a crash or a hang."""
+"""Weight of an explicitly reported fault type. It outweighs all others, such as crash or hang."""
 PER_TIMES = 14.0
-"""For each time as much as usual beyond the first: at less than half as much more, errors are as likely."""
+"""Weight of overload per multiple of normal load above 1. Below about 1.5 times, errors are as likely."""
 PLAINLY = 11.0
-"""Against all that callers can tell, and a release that went live before: a log names the cause, or
-something runs out."""
+"""Weight of a cause named in a log, or of resource exhaustion.
+
+It outweighs the symptoms seen by callers and a preceding release.
+"""
 UNANSWERED = 9.0
-"""Of a service that nobody reaches, and at most of one that hangs, which looks the same to its callers:
-more than a release that went live before."""
+"""Weight of an unreachable service, and the cap for a hang, which looks the same to callers.
+
+It outweighs a preceding release.
+"""
 NAMED: Mapping[str, FaultKind] = MappingProxyType(
     {
         "disk-full": FaultKind.USED_UP,
@@ -46,30 +49,30 @@ NAMED: Mapping[str, FaultKind] = MappingProxyType(
         "name-not-resolved": FaultKind.UNREACHABLE,
     }
 )
-"""What kind of fault it is that a log names."""
+"""Fault type for each known cause that a log can name."""
 
 
 class Inside(NamedTuple):
-    """What is known of the inside of one service."""
+    """The internal state of one service."""
 
     settings_ms: int | None = None
-    """When its configuration was last changed, if that is not long ago."""
+    """Time of the latest configuration change, if it is recent."""
     waiting: int = 0
-    """How many wait for one session that holds a lock."""
+    """Number of sessions blocked by one session that holds a lock."""
     is_full: bool = False
-    """Whether something that it keeps has no room left."""
+    """Whether the service's storage is full."""
     asked_times: float = 0.0
-    """How many times as much is asked of it as usual, where that is more than it answers."""
+    """Load as a multiple of the baseline, if the service receives more requests than it answers."""
     is_cut_off: bool = False
-    """Whether its callers fail to reach it while it answers, and fails nothing by its own count."""
+    """Whether callers cannot reach the service although it is up and counts no errors itself."""
     has_ill_run: bool = False
-    """Whether one of its runs does not answer, while others do."""
+    """Whether one of the service's instances is unresponsive while others respond."""
     named: str = ""
-    """The cause that its own log names, by its id in ``engine.telemetry.known_causes``."""
+    """ID in ``engine.telemetry.known_causes`` of the cause that the service's log names."""
 
 
 def inside_reasons(service: str, inside: Inside) -> Iterator[Reason]:
-    """What speaks for ``service``, in its orchestrator's words."""
+    """Yield the evidence against ``service`` from its internal state."""
     if inside.waiting:
         words = f"{inside.waiting} sessions wait for one that holds a lock"
         yield Reason(service, Ground.EVENTS, TOLD, words)
@@ -82,7 +85,7 @@ def inside_reasons(service: str, inside: Inside) -> Iterator[Reason]:
 
 
 def inside_weights(inside: Inside) -> dict[FaultKind, float]:
-    """How much speaks for each kind of fault that shows inside; empty where nothing does."""
+    """Return the weight of each fault type that the internal state indicates, if any."""
     weights = {
         FaultKind.HANG: SURELY if inside.has_ill_run else 0.0,
         FaultKind.LOCKED: SURELY if inside.waiting else 0.0,

@@ -1,4 +1,4 @@
-"""What kind of thing is wrong with a service, given that it is the cause (pure)."""
+"""Classification of the root cause service's fault: crash, hang, bad deploy and so on. No I/O."""
 
 from collections.abc import Sequence
 
@@ -14,14 +14,15 @@ UNLIKELY = -4.0
 IMPLAUSIBLE = -6.0
 SHOWN = 4.0
 TOLD_ONCE = 5.0
-"""That a run is gone, by its orchestrator; or that a store hangs, by callers that wait for it and then
-fail. It already beats mere errors; told twice that a run is gone beats everything else."""
+"""Weight of one "down" status, or of a data store whose callers wait and then fail.
+
+It outweighs plain errors. Two "down" statuses get ``SURELY_GONE``.
+"""
 SURELY_GONE = 8.0
 EXPLAINED = 7.0
-"""By a release that went live before, or too little of a processor: before it is anything that its callers
-could tell."""
+"""Weight of a preceding release or of CPU starvation. It outweighs symptoms seen by callers."""
 RELEASED_AND_GONE = 12.0
-"""A release that cannot even stay up, or answer, is a bad release before it is a crash or a hang."""
+"""Weight of a release after which the service is down or hung. It outweighs crash and hang."""
 PER_ANSWER = 3.0
 _FAILS_CHECK = frozenset(
     {
@@ -35,10 +36,9 @@ _FAILS_CHECK = frozenset(
 
 
 def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[FaultKind, float]:
-    """How probable each kind of fault is.
+    """Return the probability of each fault type for a service.
 
-    ``callers`` are those whose trouble may be told instead of a store's, which answers no request
-    itself.
+    For a data store, which has no request counts of its own, ``callers`` gives the symptoms of its callers.
     """
     follows = follows_change(trouble, fact)
     set_anew = follows and fact.is_reconfigured
@@ -46,7 +46,7 @@ def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[Faul
     said = next(iter(fact.complaints), None)
     stuck = said is not None and said.is_new_release
     idle = said is not None and not said.serves
-    # It lives, and nobody gets an answer.
+    # The process is alive but does not respond.
     mute = idle and said is not None and said.kind in _FAILS_CHECK and not fact.gone
     late = max(witness.late_weight for witness in witnesses)
     failing = max(w.weight if w.ground is Ground.FAILURES else 0.0 for w in witnesses)
@@ -65,7 +65,7 @@ def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[Faul
         FaultKind.BAD_DEPLOY: released if (follows and not set_anew) or stuck else IMPLAUSIBLE,
         FaultKind.ERRORS: SHOWN if failing or fact.named_cause or fact.fails_tls else 0.0,
         FaultKind.SLOW: SHOWN if late and not failing else 0.0,
-        # A release that leaks is mended like a bad one; what it does has a name of its own.
+        # A leaking release is fixed like any bad release, but is reported as a leak.
         FaultKind.LEAK: PLAINLY if fact.running_out else IMPLAUSIBLE,
     }
     if fact.works_on:
@@ -74,9 +74,9 @@ def kinds(trouble: Trouble, fact: Fact, callers: Sequence[Trouble]) -> dict[Faul
         weights[FaultKind.BAD_SETTINGS] = released
     weights |= inside_weights(fact.inside)
     if follows and FaultKind.OVERLOADED in weights:
-        # Who fails since it was changed is asked again for that.
+        # Extra load after a change is probably retries of failed requests.
         weights[FaultKind.OVERLOADED] = min(SHOWN, weights[FaultKind.OVERLOADED])
     if fact.inside.is_cut_off and late and not failing:
-        # Its callers reach it, and wait for it longer than it works.
+        # Callers do reach the service, but wait longer than its processing time.
         weights[FaultKind.SLOW] = weights.pop(FaultKind.UNREACHABLE)
     return dict(zip(weights, softmax(list(weights.values())), strict=True))

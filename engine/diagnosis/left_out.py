@@ -1,10 +1,9 @@
-"""Which services leave out a part of their work, as the lines that they write for it show (pure).
+"""Detection of services that skip part of their work, from log lines per request. No I/O.
 
-A step that is skipped leaves no error behind, neither in a span nor in a log. But a service writes
-about as many lines each time it is asked for something. So its lines are compared with what as many
-requests used to bring about. By how much the two differ in an ordinary bin is learnt from the past;
-that the difference of many bins is chance is judged by the normal law, and has to be less likely
-the more services were looked at (Bonferroni).
+A skipped step leaves no error in a span or a log, but a service writes about the same number of
+lines for each request. The line count is therefore compared with the count expected for the number
+of requests. The variance per time bin is learned from the past. The shortfall is tested against a
+normal distribution, with a Bonferroni correction for the number of services.
 """
 
 from collections import Counter, defaultdict
@@ -18,13 +17,13 @@ from engine.telemetry.history import History
 
 LINES = "lines for each request"
 _Counts = Mapping[int, int]
-"""By the place of a bin."""
+"""Counts by time bin index."""
 
 
 def left_out(history: History, callees: Callees, from_s: float, to_s: float) -> list[Reason]:
-    """Services that write less for each request in ``from_s..to_s`` than before.
+    """Return evidence for services that log fewer lines per request in ``from_s..to_s`` than before.
 
-    ``callees`` is not looked at: a release took it.
+    ``callees`` is unused and kept for backward compatibility.
     """
     asked, written = _by_service(history)
     looked = asked.keys() & written.keys()
@@ -38,7 +37,7 @@ def left_out(history: History, callees: Callees, from_s: float, to_s: float) -> 
 
 
 def _by_service(history: History) -> tuple[dict[str, Counter[int]], dict[str, Counter[int]]]:
-    """How often each was asked for something, and its lines about nothing wrong."""
+    """Return each service's request counts and its counts of low-severity log lines."""
     asked: dict[str, Counter[int]] = defaultdict(Counter)
     written: dict[str, Counter[int]] = defaultdict(Counter)
     for operation, entries in history.traces.entries.items():
@@ -55,8 +54,8 @@ def _count(counts: Counter[int], kept: Binned) -> None:
 
 
 def _nats(asked: _Counts, done: _Counts, first: int, last: int) -> float:
-    """How unlikely it is by chance that so little is done for what is asked from ``first`` on."""
-    # The oldest bin of either may be there in part only.
+    """Return the significance, in nats, of the shortfall in log lines from bin ``first`` on."""
+    # The oldest bin of either series may be incomplete.
     known_from = max(min(asked, default=last), min(done, default=last)) + 1
     before, now = range(known_from, first), range(first, last + 1)
     asked_before = sum(asked.get(place, 0) for place in before)
@@ -66,7 +65,7 @@ def _nats(asked: _Counts, done: _Counts, first: int, last: int) -> float:
     chance = sum((done.get(p, 0) - usual * asked.get(p, 0)) ** 2 for p in before) / len(before)
     asked_now = sum(asked.get(place, 0) for place in now)
     lacking = usual * asked_now - sum(done.get(place, 0) for place in now)
-    # What is usual is not quite known either; one request may be under way at the end.
+    # Allow for the uncertainty of the baseline, and for one request still in flight.
     bins = len(now) + len(before) * (asked_now / asked_before) ** 2
     variance = bins * chance + usual**2
     return lacking * lacking / variance / 2.0 if lacking > 0 else 0.0

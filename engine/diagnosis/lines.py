@@ -1,7 +1,7 @@
-"""What logs say: loud templates that are new, or come more often (pure).
+"""Evidence from logs: high-severity templates that are new or more frequent. No I/O.
 
-A template that never stood in a service's log and now does is the most direct word there is of what
-broke. One that names another service says it of that service as well.
+A template that has never appeared in a service's log before is the most direct evidence of what
+failed. If it names another service, it also counts against that service.
 """
 
 import re
@@ -14,15 +14,15 @@ from engine.telemetry.history import History
 from engine.telemetry.loudness import LOUD
 
 OVERDISPERSION = 4.0
-"""Lines come in bursts: so many times the variance of independent ones."""
+"""Variance of line counts relative to independent events, because lines come in bursts."""
 ONSET_ERROR_S = 30.0
-"""By so much may the time at which trouble is said to have begun be late."""
+"""Amount by which the reported start of a fault may be late."""
 LEAST_BEFORE_S = 120.0
-"""Logs that began less than this before the stretch cannot say what is new."""
+"""Minimum log history before the analysis window that is needed to recognize new templates."""
 
 
 def line_reasons(history: History, from_s: float, to_s: float) -> list[Reason]:
-    """Reasons out of the log lines of ``from_s..to_s``."""
+    """Return the evidence from the log lines in ``from_s..to_s``."""
     began_s = history.logs_from_s
     first_s = from_s // BIN_S * BIN_S
     if began_s is None or first_s - began_s < LEAST_BEFORE_S:
@@ -36,13 +36,14 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[Reason]:
         within = sum(each.count for each in counted.between(first_s, to_s))
         just_before = sum(each.count for each in counted.between(first_s - ONSET_ERROR_S, first_s))
         if before == just_before:
-            # First heard when trouble may have begun already: as new as what comes in it.
+            # First seen just before the window, when the fault may already have begun: treat it as
+            # new.
             before, within = 0, within + before
         weight = _weight(before * share, within)
         if weight > 0 and (key.service not in best or weight > best[key.service].weight):
             text = history.templates.text(key.template)
             best[key.service] = Reason(key.service, Ground.LINES, weight, text, "", key.template)
-    # Who cries out while all others do says less than who does alone.
+    # Errors count for less when many services log them at the same time.
     total = sum(reason.weight for reason in best.values())
     best = {n: r._replace(weight=r.weight * r.weight / total) for n, r in best.items()}
     told = list(best.values())
@@ -50,13 +51,13 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[Reason]:
 
 
 def _weight(expected: float, came: float) -> float:
-    """How much a template that was expected so often and came so often says."""
+    """Return the weight of a template from its expected and its observed count."""
     off = (came - expected) / sqrt(OVERDISPERSION * expected + 1.0)
     return surprise(max(0.0, off))
 
 
 def _mentions(services: Sequence[str], told: Sequence[Reason]) -> list[Reason]:
-    """What loud lines say of another service that they name; a name is matched, never obeyed."""
+    """Return evidence against the services named in error lines. Only known names are matched."""
     known = frozenset(services)
     found = []
     for reason in told:

@@ -1,11 +1,12 @@
-"""One ranking out of several agents', of whom some may lie (pure).
+"""Byzantine-tolerant merging of several agents' rankings. No I/O.
 
-Each agent's scores are taken relative to its own best, so that nobody gains by shouting. For each
-service the median counts (coordinate-wise median; Yin et al., ICML 2018; compare approximate
-agreement, Dolev et al., JACM 1986): it lies between what honest agents said, so ``f`` liars can
-neither invent a suspect whom no honest agent suspects nor drop one whom all do. It trims more than
-the ``f`` highest and lowest, because an agent that is blind to one kind of telemetry is honest and
-as wrong as a liar: one of each would get past a trim of one.
+Each agent's scores are divided by its top score, so inflated scores gain nothing. Each service then
+gets the median (coordinate-wise median, Yin et al., ICML 2018; compare approximate agreement, Dolev
+et al., JACM 1986). The median lies between honest values, so ``f`` Byzantine agents can neither add
+a suspect that no honest agent has nor remove one that all have.
+
+The median trims more than the ``f`` highest and lowest values. An honest agent that lacks one type
+of telemetry can be as wrong as a Byzantine one, and one of each would defeat a trim of one.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,10 +14,10 @@ from statistics import median
 
 
 def merged(opinions: Sequence[Mapping[str, float]], f: int) -> dict[str, float]:
-    """Score by service, 0 to 1, best first; each opinion is one agent's scores by service.
+    """Merge the agents' scores per service into scores from 0 to 1, highest first.
 
-    An agent without an opinion found nothing: when most did, nothing is found. With fewer than
-    ``2 f + 1`` opinions nothing can be said.
+    An empty opinion means that the agent found nothing. The result is empty if at least half of the
+    opinions are empty, or if there are fewer than ``2 f + 1``.
     """
     if len(opinions) < 2 * f + 1:
         return {}

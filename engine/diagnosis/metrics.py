@@ -1,9 +1,9 @@
-"""What metrics say: time, failures, missing calls, resources, silence (pure).
+"""Evidence from metrics: latency, failures, missing calls, resources and missing data. No I/O.
 
-Time and failures are accounted like money: of what a service loses, what its callees lose
-explains a part, and the rest is its own. The account is kept for each family of metrics by
-itself, so that units never meet; weighed by traffic where that is known, so that a slow trickle
-does not outweigh a slow stream.
+A service's excess latency or failures (its "loss") is attributed to its callees as far as their own
+losses explain it, and the rest to the service. Each metric family is handled separately, so units
+are never mixed. Losses are weighted by traffic where it is known, so that a slow but rarely used
+service does not outweigh a slow busy one.
 """
 
 from collections import defaultdict
@@ -17,19 +17,18 @@ from engine.telemetry.history import History
 from engine.telemetry.rates import rated
 
 ELSEWHERE = 0.85
-"""Part of a service's lost time that a callee explains which loses time by another measure."""
+"""Share of a service's loss attributed to a callee that deviates in a different metric."""
 INDIRECT = 0.3
-"""What is measured where calls leave a service weighs so much for the service itself; and where one
-metric was paged about, others of its measure."""
+"""Weight of client-side metrics, and of other metrics in the same category as the alerting one."""
 ACTIVITY = 0.5
-"""What a service does weighs so much of what it uses up: it follows what is asked of it."""
+"""Weight of activity metrics relative to resource metrics. Activity mostly follows traffic."""
 AVAILABILITY_FLOOR = 0.005
 REGULAR = 0.8
-"""Part of the longest series' samples that a regular signal has."""
+"""A signal is regular if it has at least this share of the longest series' samples."""
 
 
 class Seen(NamedTuple):
-    """One signal with its deviation."""
+    """A metric with its deviation from the baseline."""
 
     view: View
     metric: str
@@ -37,11 +36,11 @@ class Seen(NamedTuple):
 
 
 class MetricEvidence(NamedTuple):
-    """What metrics say."""
+    """The evidence derived from metrics."""
 
     reasons: list[Reason]
     harm: dict[str, float]
-    """By service: the largest deviation of its time and failures, own or not."""
+    """Each service's largest latency or failure deviation, whichever service caused it."""
 
 
 def metric_evidence(
@@ -51,9 +50,9 @@ def metric_evidence(
     span_losses: Mapping[str, float],
     paged: str = "",
 ) -> MetricEvidence:
-    """Reasons out of all metrics of the stretch.
+    """Return the evidence from all metrics in the analysis window.
 
-    ``span_losses`` says, by service, how far the time that spans saw it lose is off its habit.
+    ``span_losses`` gives each service's latency deviation as measured by spans.
     """
     views = Views(history.services, callees)
     keyed = [
@@ -94,18 +93,18 @@ def _seen(keyed: Iterable[tuple[View, str, Cut]]) -> Iterable[Seen]:
 
 
 def _harm(seen: Seen) -> tuple[float, float]:
-    """How far a signal is off in the direction that hurts, and by how much."""
+    """Return a signal's deviation in the harmful direction, as a score and in its own unit."""
     deviation = seen.deviation
     if seen.view.family.measure is Measure.AVAILABILITY:
         return deviation.down, deviation.down_amount
     return deviation.up, deviation.up_amount
 
 
-# --- traffic -----------------------------------------------------------------------------------
+# --- Traffic --------------------------------------------------------------------------------------
 
 
 def _traffic(seen: Iterable[Seen]) -> dict[str, float]:
-    """How much is asked of each service now, by the measure that most services have."""
+    """Return each service's current traffic, using the traffic metric that most services have."""
     by_family: dict[str, dict[str, float]] = defaultdict(dict)
     for each in seen:
         view = each.view
@@ -117,11 +116,11 @@ def _traffic(seen: Iterable[Seen]) -> dict[str, float]:
     return by_family[name]
 
 
-# --- accounts ----------------------------------------------------------------------------------
+# --- Attribution of latency and failures ----------------------------------------------------------
 
 
 class _Loss(NamedTuple):
-    """What one service loses by one family's measure."""
+    """One service's excess latency or failures in one metric family."""
 
     off: float
     amount: float
@@ -137,14 +136,14 @@ def _accounts(
     span_losses: Mapping[str, float],
     paged: str,
 ) -> list[Reason]:
-    """For each family, whose loss is not explained by its callees, as a share of all such loss."""
+    """Return each service's strongest evidence of a loss that its callees do not explain."""
     by_family: dict[Family, dict[str, _Loss]] = defaultdict(dict)
     worst: dict[str, float] = defaultdict(float, span_losses)
     for each in seen:
         subject, family = each.view.subject, each.view.family
         off, amount = _harm(each)
         if family.outward and callees.get(subject):
-            # Whom it calls is known, and says better itself how it does.
+            # The callees are known, and their own metrics are more reliable.
             continue
         if not family.outward:
             worst[subject] = max(worst[subject], off)
@@ -170,7 +169,7 @@ def _of_family(
     callees: Mapping[str, frozenset[str]],
     worst: Mapping[str, float],
 ) -> Iterable[Reason]:
-    # Less than one scale off habit is hardly noticeable, and counts in part.
+    # A deviation of less than one scale counts only in proportion.
     felt = {n: loss.amount * min(1.0, loss.off) for n, loss in losses.items()}
     own = {
         name: amount * (1.0 - _explained(name, losses[name], losses, callees, worst))
@@ -180,7 +179,7 @@ def _of_family(
     total = max(sum(own.values()), max(felt.values(), default=0.0))
     if total <= 0:
         return
-    # Who is ahead goes by money; how much all this says, by how surprising the money is.
+    # The size of each loss sets the order; its statistical surprise sets the overall weight.
     says = sum(surprise(losses[name].off) * amount for name, amount in own.items()) / total
     most = max(own.values())
     for name, amount in own.items():
@@ -198,8 +197,8 @@ def _explained(
     callees: Mapping[str, frozenset[str]],
     worst: Mapping[str, float],
 ) -> float:
-    """Which part of a service's loss its callees explain."""
-    # In order: a sum of the same numbers in another order differs in its last digit.
+    """Return the share of a service's loss that its callees explain."""
+    # Sort for determinism: floating-point sums depend on the order.
     below = sorted(callees.get(name, frozenset()))
     same = sum(
         losses[callee].amount * min(1.0, losses[callee].off) for callee in below if callee in losses
@@ -211,11 +210,11 @@ def _explained(
     return explained
 
 
-# --- calls that stopped --------------------------------------------------------------------------
+# --- Missing calls --------------------------------------------------------------------------------
 
 
 def _missing(seen: Iterable[Seen], callees: Mapping[str, frozenset[str]]) -> list[Reason]:
-    """Callers that ask less of a callee than before, although they are asked as much themselves."""
+    """Return evidence against callers whose callee's traffic fell more than their own."""
     drops: dict[str, tuple[float, float, str]] = {}
     for each in seen:
         view, deviation = each.view, each.deviation
@@ -235,11 +234,11 @@ def _missing(seen: Iterable[Seen], callees: Mapping[str, frozenset[str]]) -> lis
     return list(reasons.values())
 
 
-# --- a service's own matters ---------------------------------------------------------------------
+# --- Resources and missing data -------------------------------------------------------------------
 
 
 def _resources(seen: Iterable[Seen]) -> list[Reason]:
-    """The most surprising use of a resource by each service, and half of the second most."""
+    """Return evidence from each service's top resource deviation plus half of its second."""
     found: dict[str, list[tuple[float, str]]] = defaultdict(list)
     for each in seen:
         if each.view.family.measure not in (Measure.RESOURCE, Measure.ACTIVITY, Measure.UNKNOWN):
@@ -257,7 +256,7 @@ def _resources(seen: Iterable[Seen]) -> list[Reason]:
 
 
 def _silent(keyed: Iterable[tuple[View, str, str, Cut]]) -> list[Reason]:
-    """Services of whose regular signals most have stopped, while others go on."""
+    """Return evidence against services where most regular signals stopped while others continue."""
     usual, longest = 0, 0
     listed = list(keyed)
     for _, _, _, each in listed:

@@ -1,4 +1,4 @@
-"""When trouble began: walked back from where it was noticed, signal by signal (pure)."""
+"""Estimation of when a fault began, by following each signal back in time. No I/O."""
 
 from collections.abc import Iterable
 
@@ -12,9 +12,9 @@ from engine.telemetry.history import History, Series
 from engine.telemetry.rates import rated
 
 REACH_S = 3_600.0
-"""How far back trouble is followed."""
+"""Maximum time to look back for the start of a fault."""
 OFF = 4.0
-"""Scales off habit that count as trouble."""
+"""Distance from the baseline, in scales, at which a sample is anomalous."""
 MOST_GAP_STEPS = 2
 MOST_SUSPECTS = 3
 
@@ -22,7 +22,7 @@ MOST_SUSPECTS = 3
 def onset_s(
     history: History, suspects: tuple[Suspect, ...], page: Page | None, stretch: Stretch
 ) -> float:
-    """The earliest moment from which on the suspects, or what was paged, were off without a break."""
+    """Return the earliest time since which a suspect's metric or the alerting one stayed anomalous."""
     found = [stretch.from_s if page is None else page.at_s]
     return min([*found, *_of_series(history, suspects, page, stretch)])
 
@@ -45,7 +45,7 @@ def _of_series(
 
 
 def _began(series: Series, stretch: Stretch) -> float | None:
-    """Walks back from the stretch while the signal is off its habit of an hour before."""
+    """Return when the series left its baseline of the previous hour, or None if it did not."""
     times = np.frombuffer(series.times_s, dtype=np.float64)
     values = np.frombuffer(series.values, dtype=np.float64)
     last = int(np.searchsorted(times, stretch.to_s, side="right"))

@@ -1,9 +1,8 @@
-"""From reasons to a ranking: who is the cause, how sure that is, and who was ruled out (pure).
+"""Ranking of root cause suspects by their evidence. No I/O.
 
-One fault at a time is assumed. Reasons of one service on different grounds come from different
-instruments and are added; on one ground only the strongest counts, because witnesses of one fault
-are not independent. "Nothing is wrong" is a candidate like the services, with the odds that have
-to be earned before anything stands out.
+One fault at a time is assumed. Different types of evidence come from different sources and are
+added. Within one type only the strongest item counts, because the symptoms of one fault are not
+independent. "No fault" is also a candidate, with a fixed score that a service must exceed.
 """
 
 from collections import defaultdict
@@ -26,44 +25,44 @@ from engine.telemetry.history import History
 __all__ = ["Ranking", "Suspect", "dependencies", "gather", "ranked", "topology"]
 
 EVEN_WEIGHT = dict.fromkeys(Ground, 1.0)
-"""To measure what other weights are worth."""
-# Every witness of calls is in their account: it may outweigh two grounds of another kind.
+"""Equal weights, used as the reference when other weights are evaluated."""
+# Call evidence already sums all callers, so it may outweigh two other types together.
 GROUND_WEIGHT = EVEN_WEIGHT | {Ground.RESOURCE: 0.5, Ground.CALLS: 2.0}
 NOTHING = 3.0
 TOLD = 0.5
-"""What a service suffers weighs so much where something below it stands out by ``TOLD_SHARE``."""
+"""Discount on a service's symptoms if a dependency has at least ``TOLD_SHARE`` of its score."""
 TOLD_SHARE = 0.6
 _SUFFERED = frozenset({Ground.FAILURES, Ground.LINES})
-"""What a service shows because of what it depends on."""
+"""Evidence types that a failing dependency can cause in its callers."""
 _HURTS = frozenset({Ground.TIME, Ground.FAILURES, Ground.LINES, Ground.CALLS, Ground.GONE})
-"""What keeps a caller from its other calls: a callee that merely is asked less does not."""
+"""Callee symptoms that can explain a caller's missing calls. Reduced traffic alone cannot."""
 
 
 class Suspect(NamedTuple):
-    """A service, how probable it is that it is the cause, and why."""
+    """A service with its probability of being the root cause and the evidence for it."""
 
     service: str
     score: float
     probability: float
     reasons: tuple[Reason, ...]
-    """Strongest first, as they were weighed."""
+    """The weighted evidence, strongest first."""
 
     @property
     def suffered(self) -> float:
-        """How much it shows of what others may have done to it."""
+        """Total weight of the symptoms that a dependency may have caused."""
         return sum(reason.weight for reason in self.reasons if reason.ground in _SUFFERED)
 
 
 class Ranking(NamedTuple):
-    """Every service for which anything speaks, best first."""
+    """All services with any evidence against them, highest score first."""
 
     suspects: tuple[Suspect, ...]
     nothing: float
-    """Probability that none of them is."""
+    """Probability that none of the suspects is the root cause."""
 
 
 def _ground_of(page: Page | None) -> Ground | None:
-    """What a page is about, as far as its metric's name says."""
+    """Return the evidence type that matches the alerting metric's name, if any."""
     measure = family(page.metric).measure if page is not None else None
     if measure is Measure.LATENCY:
         return Ground.TIME
@@ -81,9 +80,9 @@ def gather(
     page: Page | None = None,
     paged: str = "",
 ) -> list[Reason]:
-    """Everything that speaks for any service, over all kinds of telemetry.
+    """Collect the evidence about all services from spans, metrics and logs.
 
-    Where nothing else is known of the page, ``paged`` is the metric that it is about.
+    ``paged`` names the alerting metric when no ``page`` is available.
     """
     paged = page.metric if page is not None else paged
     spans = span_evidence(history.traces, callees, stretch.from_s, stretch.to_s)
@@ -95,7 +94,7 @@ def gather(
 
 
 def _discount_told(weighed: Mapping[str, dict[Ground, Reason]], callees: Callees) -> None:
-    """Weigh what a service suffers less where something that it depends on suffers as much."""
+    """Discount a service's symptoms in place if one of its dependencies scores similarly high."""
     scores = {name: sum(r.weight for r in by.values()) for name, by in weighed.items()}
     hurts = {
         name: sum(reason.weight for ground, reason in by.items() if ground in _HURTS)
@@ -119,7 +118,7 @@ def ranked(
     page: Page | None,
     weights: Mapping[Ground, float] = GROUND_WEIGHT,
 ) -> Ranking:
-    """The services by how much speaks for them; telemetry that names others suspects nobody."""
+    """Rank ``services`` by their evidence. Evidence about other services is ignored."""
     there = frozenset(services)
     asked = _ground_of(page)
     weighed: dict[str, dict[Ground, Reason]] = defaultdict(dict)

@@ -1,9 +1,9 @@
-"""What spans say: whose own time grew, on which way time is lost, whose calls fail (pure).
+"""Evidence from spans: increased self time, delays in transit and failed operations. No I/O.
 
-Time is counted as money: milliseconds beyond what an operation usually takes, summed over the
-stretch. Money on the way between two services could be either's, or the network's: it is credited
-to each of the two by how *consistently* calls touching that service lose time. A service whose
-only slow call is one of five did not slow it down; one all of whose callers wait for it did.
+Excess time is the milliseconds above an operation's baseline, summed over the analysis window.
+Excess time between two services may be caused by either one or by the network. It is attributed to
+each by how consistently that service's calls are slow. A service with one slow edge out of five is
+probably not the cause, but one whose callers all wait is.
 """
 
 from collections import defaultdict
@@ -22,49 +22,49 @@ from engine.telemetry.traces import Edge, TraceBook
 RELATIVE_FLOOR = 0.1
 FLOOR_MS = 0.5
 BEYOND = 2.0
-"""Scales beyond the usual duration from which on time is counted as lost."""
+"""Distance above the median duration, in scales, beyond which time counts as excess."""
 NOTICEABLE = 3.0
 MADE_BY_CALLER = 0.8
-"""Time on the way counts so much for the caller, against all of it for the callee."""
+"""Weight of excess transit time for the caller. The callee's weight is 1."""
 LEAST_SLOW = 3.0
-"""Slow calls that are no chance; fewer count in part."""
+"""Number of slow calls needed for full weight. Fewer count in proportion."""
 
 
 class _Usual(NamedTuple):
-    """What durations of one kind usually are."""
+    """Baseline duration of one operation or edge."""
 
     middle_ms: float
     scale_ms: float
 
     def beyond_ms(self, value_ms: float) -> float:
-        """How much longer than usual, noise left out."""
+        """Return the milliseconds by which a duration exceeds the baseline plus its noise margin."""
         return max(0.0, value_ms - self.middle_ms - BEYOND * self.scale_ms)
 
 
 class _Money(NamedTuple):
-    """Time lost in one place over the stretch."""
+    """The excess time of one operation or edge in the analysis window."""
 
     lost_ms: float
     off: float
-    """How far that is from what the place lost, bin by bin, before."""
+    """Deviation of the excess time from that of earlier time bins."""
     slow_share: float
-    """Part of its calls that were slow, where it was worst."""
+    """Share of slow calls in the worst bins."""
     calls: int
 
 
 class SpanEvidence(NamedTuple):
-    """What spans say."""
+    """The evidence derived from spans."""
 
     reasons: list[Reason]
     losses: dict[str, float]
-    """By service: how far the time that it loses is off its habit."""
+    """Each service's deviation in excess time."""
 
 
 class _Place(NamedTuple):
-    """What one service is credited with."""
+    """The excess time attributed to one service."""
 
     credit: float
-    """Milliseconds."""
+    """The attributed time in milliseconds."""
     off: float
     signal: str
     other: str
@@ -76,12 +76,12 @@ _NOWHERE = (0.0, 0.0, "")
 def span_evidence(
     book: TraceBook, callees: Mapping[str, frozenset[str]], from_s: float, to_s: float
 ) -> SpanEvidence:
-    """Reasons out of the spans that ended in ``from_s..to_s``; ``callees`` are not asked any more."""
+    """Return the evidence from spans that ended in ``from_s..to_s``. ``callees`` is unused."""
     reasons, losses = _time(book, from_s, to_s)
     return SpanEvidence([*reasons, *_failures(book, from_s, to_s)], losses)
 
 
-# --- time ----------------------------------------------------------------------------------------
+# --- Latency --------------------------------------------------------------------------------------
 
 
 def _time(book: TraceBook, from_s: float, to_s: float) -> tuple[list[Reason], dict[str, float]]:
@@ -120,7 +120,7 @@ def _time(book: TraceBook, from_s: float, to_s: float) -> tuple[list[Reason], di
 
 
 def _credited(gaps: Mapping[Edge, _Money]) -> dict[str, tuple[float, float, str]]:
-    """For each service: money on the ways that touch it, its largest deviation, and whose way that is."""
+    """Return each service's excess transit time, its largest deviation, and the peer on that edge."""
     inward: dict[str, list[tuple[str, _Money]]] = defaultdict(list)
     outward: dict[str, list[tuple[str, _Money]]] = defaultdict(list)
     for edge, money in gaps.items():
@@ -139,7 +139,7 @@ def _credited(gaps: Mapping[Edge, _Money]) -> dict[str, tuple[float, float, str]
 
 
 def _consistency(ways: list[_Money]) -> float:
-    """Part of the calls over these ways that were slow, relative to the slowest way."""
+    """Return the share of slow calls over these edges, relative to the slowest edge."""
     most = max(way.slow_share for way in ways)
     calls = sum(way.calls for way in ways)
     if most <= 0 or not calls:
@@ -148,7 +148,7 @@ def _consistency(ways: list[_Money]) -> float:
 
 
 def _money(binned: Binned, from_s: float, to_s: float) -> _Money:
-    """What one place lost."""
+    """Return the excess time of one operation or edge in ``from_s..to_s``."""
     before = binned.between(float("-inf"), _first_bin(from_s))
     within = binned.between(_first_bin(from_s), to_s)
     durations = [value for each in before for value in each.values]
@@ -159,14 +159,14 @@ def _money(binned: Binned, from_s: float, to_s: float) -> _Money:
     now = [_lost(each, usual) for each in within]
     earlier_s = max(BIN_S, (before[-1].place - before[0].place + 1) * BIN_S)
     now_s = max(BIN_S, to_s - _first_bin(from_s))
-    # A stall or two in the past is no habit: the worst twentieth of the bins is left out.
+    # Drop the worst 5 % of bins, so that past stalls do not inflate the baseline.
     amounts = sorted(amount for amount, _ in earlier)
     habit = amounts[: len(amounts) - max(1, len(amounts) // 20)] or amounts
     usually = sum(habit) * now_s / earlier_s
     lost = sum(amount for amount, _ in now)
     calls = sum(each.count for each in within)
     slow = sum(share * each.count for (_, share), each in zip(now, within, strict=True))
-    # The slow calls of one place come in bursts: what bins differ by is what noise is measured by.
+    # Slow calls come in bursts, so estimate the noise from the variation between bins.
     bins = now_s / BIN_S
     spread = float(np.std(habit)) * sqrt(bins)
     off = (lost - usually) / (spread + usual.scale_ms * sqrt(calls + 1.0))
@@ -176,7 +176,7 @@ def _money(binned: Binned, from_s: float, to_s: float) -> _Money:
 
 
 def _first_bin(from_s: float) -> float:
-    """The bin in which something began is part of what is looked at."""
+    """Round down to the start of a bin, so that the bin in which the fault began is included."""
     return from_s // BIN_S * BIN_S
 
 
@@ -188,18 +188,18 @@ def _usual(durations: np.ndarray) -> _Usual:
 
 
 def _lost(each: Bin, usual: _Usual) -> tuple[float, float]:
-    """Milliseconds lost in one bin, and the share of its calls that were slow."""
+    """Return one bin's excess milliseconds and its share of slow calls."""
     if not each.values:
         return 0.0, 0.0
     beyond = [usual.beyond_ms(value) for value in each.values]
     return sum(beyond) * each.count / len(beyond), sum(b > 0 for b in beyond) / len(beyond)
 
 
-# --- failures -------------------------------------------------------------
+# --- Failures -------------------------------------------------------------------------------------
 
 
 def _failures(book: TraceBook, from_s: float, to_s: float) -> list[Reason]:
-    """Operations that fail more often than before; whose doing it is depends on all that is known of whom they call."""
+    """Return evidence for services whose operations fail more often than before."""
     best: dict[str, Reason] = {}
     extra: dict[str, float] = defaultdict(float)
     for operation, binned in book.work.items():

@@ -1,4 +1,4 @@
-"""Who calls whom, as a manifest says it and as spans show it (pure)."""
+"""The call graph, from the manifest and from spans. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from engine.telemetry.history import History
 
 Callees = Mapping[str, frozenset[str]]
-"""By caller."""
+"""The callees of each caller."""
 
 
 def topology(history: History) -> dict[str, frozenset[str]]:
-    """Whom each service calls."""
+    """Return the direct callees of each service."""
     below: dict[str, set[str]] = defaultdict(set)
     for caller, callee in (*history.known_calls, *history.traces.gaps):
         below[caller].add(callee)
@@ -18,7 +18,7 @@ def topology(history: History) -> dict[str, frozenset[str]]:
 
 
 def dependencies(callees: Callees, root: str) -> frozenset[str]:
-    """The service and all that it reaches."""
+    """Return ``root`` and all its direct and indirect callees."""
     found, frontier = {root}, [root]
     while frontier:
         for callee in callees.get(frontier.pop(), frozenset()) - found:

@@ -1,1 +1,1 @@
-"""What runs around here, found by asking the tools that run it; nothing is changed."""
+"""Read-only discovery of running services, by querying their orchestrators."""

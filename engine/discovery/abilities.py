@@ -1,4 +1,4 @@
-"""What the engine can do to a service that was found, asked of the engine's own bindings (pure)."""
+"""The remediation actions that the engine supports for a discovered service. No I/O."""
 
 from collections.abc import Mapping
 
@@ -20,7 +20,7 @@ _ACTIONS: dict[str, Action] = {
 
 
 def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
-    """What ``resource`` is in ``[resources]``; None where that knows nothing of its kind."""
+    """Parse ``resource`` as a ``[resources]`` entry, or return None if it is not valid."""
     try:
         return _bound("service", resource)
     except (Malformed, msgspec.ValidationError):
@@ -28,7 +28,7 @@ def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
 
 
 def with_objection(service: Found) -> Found:
-    """``service`` with the reason why ``[resources]`` does not take what was found of it."""
+    """Return ``service``, with the error added to ``missing`` if its resource is not valid."""
     try:
         if service.resource:
             _bound(service.name, service.resource)
@@ -43,7 +43,7 @@ def _bound(name: str, resource: Mapping[str, str | int]) -> Binding:
 
 
 def abilities(resource: Mapping[str, str | int]) -> tuple[str, ...]:
-    """``restart``, ``roll back``, both or none: what ``resource`` is good for in ``[resources]``."""
+    """Return which of ``restart`` and ``roll back`` the ``[resources]`` entry supports."""
     binding = binding_of(resource) if resource else None
     if binding is None:
         return ()

@@ -1,4 +1,4 @@
-"""Who calls whom, and how that is known (pure)."""
+"""Inference of the calls between discovered services, with the evidence for each. No I/O."""
 
 from collections.abc import Collection, Iterable, Mapping
 from itertools import product
@@ -10,16 +10,20 @@ from engine.orchestrators.found import Evidence, Found, FoundCall, Told
 __all__ = ["calls", "listens_at"]
 
 SHORTEST_HOST = 2
-"""A service called ``a`` would be named in every text."""
+"""Minimum length of a host name to search for. A service called ``a`` would match any text."""
 MANY = 3
-"""So many have the same variable by what they share; two may well ask the same service."""
+"""Number of services that must share a variable before it counts as inherited.
+
+Two services with the same variable may really call the same service.
+"""
 
 
 def calls(services: Iterable[Found], seen: Mapping[str, frozenset[str]]) -> tuple[FoundCall, ...]:
-    """The calls between ``services``; each once, with the surest evidence.
+    """Return the calls between ``services``, each with its strongest evidence.
 
-    ``seen`` has, by caller, whom it was connected to. Who calls whom with certainty makes a guess
-    in the other direction worthless: a proxy may be started before what it leads to.
+    ``seen`` maps each caller to the services it had connections to. A guess from start order is
+    dropped if there is a call in the opposite direction, because a proxy may start before its
+    backend.
     """
     known = _each_on_its_own(services)
     namespaces = {_namespace_of(it) for it in known} - {""}
@@ -39,15 +43,16 @@ def calls(services: Iterable[Found], seen: Mapping[str, frozenset[str]]) -> tupl
 
 
 def listens_at(host: str, port: int, services: Iterable[Found]) -> str:
-    """The first of ``services`` that whoever is told of this address would ask; empty where none is."""
+    """Return the name of the first service reachable at this address, or an empty string."""
     asker = Found(name="", place="", resource={}, told=Told([f"{host}:{port}"]))
     return next((it.name for it in services if _is_named(asker, it, ())), "")
 
 
 def _each_on_its_own(services: Iterable[Found]) -> tuple[Found, ...]:
-    """``services`` without what all programs of their supervisor were told: that says nothing about one.
+    """Return ``services`` without the environment variables common to all under one supervisor.
 
-    Whose environment cannot be read (nginx and PostgreSQL write their titles over it) may have it or not.
+    Services with an unreadable environment are left out of the comparison (nginx and PostgreSQL
+    overwrite theirs with the process title).
     """
     found = tuple(services)
     told: dict[tuple[str, object], list[frozenset[int]]] = {}
@@ -64,7 +69,7 @@ def _each_on_its_own(services: Iterable[Found]) -> tuple[Found, ...]:
 
 
 def _supervisor(service: Found) -> tuple[str, object]:
-    """Who runs ``service``: there may be several supervisords."""
+    """Return a key for the supervisor of ``service``. There may be several supervisord instances."""
     return service.place, service.resource.get("socket")
 
 
@@ -80,21 +85,21 @@ def _evidence(
 
 
 def _says_where(host: str, service: Found) -> bool:
-    """Whether ``host`` is a name that leads to ``service`` from other namespaces too: ``orders.shop``."""
+    """Check whether ``host`` includes the namespace of ``service``, as in ``orders.shop``."""
     namespace = _namespace_of(service)
     return bool(namespace) and host.endswith(f".{namespace}")
 
 
 def _namespace_of(service: Found) -> str:
-    """Where in a cluster it runs; empty elsewhere."""
+    """Return the service's Kubernetes namespace, or an empty string outside Kubernetes."""
     cluster, _, namespace = service.place.partition(" ")
     return namespace if cluster == "kubernetes" else ""
 
 
 def _is_named(caller: Found, callee: Found, namespaces: Collection[str]) -> bool:
-    """Whether ``caller`` was told of a host of ``callee``, of an address that leads to it, or of its port here.
+    """Check whether the caller's configuration names a host, address or local port of the callee.
 
-    An environment that ``callee`` has too is one for all, and says of nobody that he calls it.
+    Variables that the callee also has are ignored, because a shared environment does not indicate a call.
     """
     by_name = any(
         _tells_of(caller, host, namespaces) - callee.told.marks(host, 0)
@@ -109,6 +114,6 @@ def _is_named(caller: Found, callee: Found, namespaces: Collection[str]) -> bool
 
 
 def _tells_of(caller: Found, host: str, namespaces: Collection[str]) -> frozenset[int]:
-    """Where ``caller`` was told of ``host``, and not of whoever has its name in another namespace."""
+    """Return the caller's mentions of ``host``, except those qualified with another namespace."""
     others = (f"{host}.{it}" for it in namespaces if it != _namespace_of(caller))
     return caller.told.marks(host, 0).difference(*(caller.told.marks(it, 0) for it in others))

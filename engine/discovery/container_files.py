@@ -1,4 +1,4 @@
-"""The files by which Docker Compose or Kubernetes keeps an engine running (pure)."""
+"""Generation of Docker Compose files and Kubernetes manifests that run the engine. No I/O."""
 
 import hashlib
 import json
@@ -16,28 +16,28 @@ ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 DOCKERFILE = "Dockerfile"
 _MADE_PRIVATE = 'mkdir -p "$0" && chmod -R go-rw "$0"'
 _STREAM = "127.0.0.1:8700"
-"""Where the engine answers its pod alone."""
+"""The engine's listen address, reachable only within its pod."""
 _ENGINE_ANSWERS = (
     "import http.client as h; c = h.HTTPConnection('127.0.0.1', 8700, timeout=5); "
     "c.request('GET', '/healthz'); exit(c.getresponse().status != 200)"
 )
-"""The page says whether screens still get news: a hanging engine answers 503, or nothing."""
+"""Probe that checks that UI clients still get updates. A hung engine returns 503 or nothing."""
 _ACTUATOR_ANSWERS = (
     "import os, socket as s; os.chdir({run!r}); c = s.socket(s.AF_UNIX); c.settimeout(5); "
     "c.connect('freeze.sock'); c.shutdown(s.SHUT_WR); exit(not c.recv(1))"
 )
-"""The port where people freeze it refuses whoever says nothing, in words."""
+"""Probe that sends an empty request to the freeze socket. A live actuator replies with an error."""
 
 
 class Cluster(msgspec.Struct, frozen=True):
-    """Where in Kubernetes the engine runs, and what it may restart there."""
+    """Where the engine is installed in Kubernetes, and which workloads it may restart."""
 
     context: str
     namespace: str
     deployments: tuple[str, ...]
     image: str
     workloads: tuple[Kubernetes, ...] = ()
-    """Of all its namespaces, whatever their kinds; without them ``deployments`` of this one."""
+    """Workloads of any kind in any namespace. If empty, ``deployments`` in ``namespace`` is used."""
 
 
 def compose_text(
@@ -47,11 +47,11 @@ def compose_text(
     docker: str = "unix:///var/run/docker.sock",
     image: str = "",
 ) -> str:
-    """A Compose file whose engine reads the settings at ``config``, called ``name``.toml.
+    """Return a Compose file for an engine that reads ``config``, mounted as ``name``.toml.
 
-    ``source`` is the folder from which its image is built unless there is an ``image`` already, and ``docker`` the
-    address where Docker answers on this machine.
-    Who watches runs beside who mends, as a user who may change nothing and without Docker's socket.
+    ``source`` is the build directory, used unless ``image`` is given. ``docker`` is the address of
+    the local Docker daemon. The engine runs in a separate container from the actuator, as an
+    unprivileged user without the Docker socket.
     """
     build = f"  build: {{ context: {json.dumps(source)}, dockerfile: {DOCKERFILE} }}\n"
     settings, run = json.dumps(f"/config/{name}.toml"), json.dumps(f"/state/{PROJECT}/{name}")
@@ -98,10 +98,10 @@ services:
 
 
 def manifest_text(cluster: Cluster, settings: str, name: str) -> str:
-    """A manifest whose engine reads ``settings``, which are called ``name``.toml.
+    """Return a Kubernetes manifest for an engine that reads ``settings``, stored as ``name``.toml.
 
-    Within the cluster there are no contexts: ``kubectl`` uses the pod's own account, whose token only the
-    container that mends can read. The chart in ``charts/`` has the same objects.
+    Inside the cluster there are no contexts: ``kubectl`` uses the pod's service account, whose
+    token only the actuator container can read. The Helm chart in ``charts/`` has the same objects.
     """
     there = settings.replace(f"context = {json.dumps(cluster.context)}", 'context = ""')
     head = f"metadata: {{ name: {PROJECT}, namespace: {json.dumps(cluster.namespace)} }}"
@@ -182,7 +182,7 @@ spec:
 
 
 def _probes(program: str) -> str:
-    """What starts a container anew that has not answered ``program`` for two minutes, or five at its start."""
+    """Return probes that restart a container if ``program`` fails for two minutes (five at startup)."""
     asked = json.dumps(["python", "-c", program])
     return f"""\
           startupProbe: {{ exec: {{ command: {asked} }}, timeoutSeconds: 10, periodSeconds: 5, failureThreshold: 60 }}
@@ -190,14 +190,14 @@ def _probes(program: str) -> str:
 
 
 def _roles(cluster: Cluster) -> str:
-    """One for each namespace, all for the account of the engine's own."""
+    """Return one role per namespace, each bound to the engine's service account."""
     if not cluster.workloads:
         return role(cluster.namespace, cluster.deployments)
     return role_for(cluster.workloads, cluster.namespace)
 
 
 def claim_text(namespace: str) -> str:
-    """The volume for the run's folder: it stays when the rest is removed."""
+    """Return the PersistentVolumeClaim for the data directory, which survives an uninstall."""
     return f"""\
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -1,4 +1,4 @@
-"""The one file that ``main.py connect`` writes: short, and made to be edited by people (pure)."""
+"""Generation and editing of the settings file that ``main.py connect`` writes. No I/O."""
 
 from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
 
@@ -39,11 +39,11 @@ _MODES = {
 }
 _RISKS = ("low", "medium", "high")
 FIRST_PORT = 4_318
-"""Where OpenTelemetry sends."""
+"""The default OTLP/HTTP port."""
 
 
 def free_ports(taken: Iterable[int], count: int) -> int:
-    """The first of ``count`` ports on end that nobody listens on."""
+    """Return the first port of a range of ``count`` consecutive free ports."""
     used = set(taken)
     return next(
         first for first in range(FIRST_PORT, 65_535) if used.isdisjoint(range(first, first + count))
@@ -59,7 +59,7 @@ def whole_text(
     metrics: Metrics,
     promise: Promised | None = None,
 ) -> str:
-    """A new file."""
+    """Return the text of a new settings file."""
     parts = [
         f"{_HEAD}name = {toml(name)}\n{_TRUST}",
         _automation(mode),
@@ -75,7 +75,7 @@ def whole_text(
 def place_text(
     name: str, services: Sequence[Found], calls: Sequence[FoundCall], metrics: Metrics
 ) -> str:
-    """A new file of a machine that is a place of a swarm: what runs there, and how it is watched."""
+    """Return a new settings file for a node that joins a swarm: its services and their monitoring."""
     parts = [f"{_PLACE_HEAD}name = {toml(name)}"]
     if metrics.label:
         parts.append(_prometheus(metrics))
@@ -83,7 +83,7 @@ def place_text(
 
 
 def promise_text(promise: Promised, known: Container[str]) -> str:
-    """What people use, as a table of its own. Who answers there is named where the file knows him so."""
+    """Return the probe's settings table. It names the probed service only if that is in ``known``."""
     who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
     who += f"\nhost = {toml(promise.host)}" if promise.host else ""
     who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
@@ -105,9 +105,10 @@ def _mode_comment(mode: str) -> str:
 
 
 def with_mode(text: str, mode: str) -> str | None:
-    """The settings in ``text`` with ``mode`` for every risk; None where they hold no policy.
+    """Return ``text`` with ``mode`` set for every risk level, or None if it has no policy table.
 
-    Where ``mode`` was asked for before, what people have changed since stays, unless it allows more.
+    If ``mode`` was also the last one requested, the user's later edits are kept unless they are
+    more permissive.
     """
     document = EditableToml(text)
     table = _automation_in(document)
@@ -131,7 +132,7 @@ def with_mode(text: str, mode: str) -> str | None:
 
 
 def is_said_again(text: str, mode: str) -> bool:
-    """Whether ``mode`` is what was asked for last: the table of ``text`` says so in words."""
+    """Check whether ``mode`` was the last one requested, according to the policy table's comment."""
     try:
         return _names_mode(_automation_in(EditableToml(text)), mode)
     except Malformed:
@@ -161,12 +162,12 @@ def _prometheus(metrics: Metrics) -> str:
 
 
 def services_text(services: Sequence[Found], calls: Sequence[FoundCall]) -> str:
-    """Services as they can be added at the end of a file too."""
+    """Return the ``[[service]]`` tables, in a form that can be appended to an existing file."""
     return "\n".join("\n".join([*_service(it, calls), ""]) for it in services)
 
 
 def call_text(call: FoundCall) -> str:
-    """One call as a table of its own, for a file that has both services."""
+    """Return a ``[[call]]`` table, for a file that already lists both services."""
     names = f"caller = {toml(call.caller)}\ncallee = {toml(call.callee)}"
     return f"[[call]]\n{names}\nknown_by = {toml(call.known_by.value)}\n"
 
@@ -199,7 +200,7 @@ def _service(service: Found, calls: Iterable[FoundCall]) -> Iterator[str]:
 
 
 def with_alias(text: str, service: str, alias: str) -> str | None:
-    """The settings in ``text`` where ``service`` is also called ``alias``; None where they have no such service."""
+    """Return ``text`` with ``alias`` added to ``service``, or None if the service is not listed."""
     document = EditableToml(text)
     for row in document.rows("service"):
         if internal_name(str(row.get("name"))) != internal_name(service):

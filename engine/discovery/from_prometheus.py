@@ -1,4 +1,4 @@
-"""What a Prometheus server has that counts the calls of services, and how to ask for it (pure)."""
+"""Selection of the Prometheus metrics and labels that describe services' requests. No I/O."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -14,23 +14,23 @@ LABELS = (
     "service", "service_name", "app", "application", "job", "deployment", "container", "workload",
     "exported_service", "exported_job", "destination_service_name",
 )  # fmt: skip
-"""Labels that may name a service, the most telling first."""
+"""Labels that may contain a service name, most reliable first."""
 MOST = 4
 
 
 class Metrics(msgspec.Struct, frozen=True):
-    """What one server is asked for."""
+    """The metrics to query from one Prometheus server."""
 
     url: str
     names: tuple[str, ...] = ()
     label: str = ""
-    """By which the services are told apart."""
+    """The label that identifies the service."""
     services: frozenset[str] = frozenset()
-    """Those that it knows, as they are called here."""
+    """The services that the server has data for, by their names in the settings."""
 
 
 def that_count_calls(names: Iterable[str]) -> tuple[str, ...]:
-    """Of all metrics of a server, those that count calls: one way of counting, with the times to it."""
+    """Select one request counter, and the matching latency metrics, from a server's metric names."""
     known = [(series, name) for name in names if (series := read(name)) is not None]
     calls = [
         (list(DIALECTS).index(series.name), name)
@@ -52,7 +52,7 @@ def metrics_of(
     services: Iterable[str],
     aliases: Iterable[tuple[str, Iterable[str]]] = (),
 ) -> Metrics:
-    """Which label of ``series`` names the most of ``services``, which may have other names there."""
+    """Return the metrics to query, with the label that matches the most services or aliases."""
     known = ServiceNames(services, aliases)
     found: dict[str, set[str]] = {label: set() for label in LABELS}
     for labels in series:

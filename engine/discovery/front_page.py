@@ -1,4 +1,4 @@
-"""The page of a local service that the probe should request, and whether it reaches the application (a shell)."""
+"""Selection of the page of a local service to probe, and a check that it reaches the application."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Sequence

@@ -1,6 +1,6 @@
-"""Asks services for the page that people see, and whose answer a health page is (a shell).
+"""Discovery of user-facing pages, and of health endpoints that are only proxied.
 
-Only where a service listens by itself, or a cluster says that people reach it, and only by GET.
+Only GET requests are sent, and only to addresses on which a service listens or that its cluster exposes.
 """
 
 import asyncio
@@ -39,15 +39,15 @@ __all__ = [
 
 WITHIN_S = 3.0
 PAGE_WITHIN_S = 15.0
-"""A site that is slow today is the one to watch."""
+"""Timeout for a user-facing page. It is long so that a currently slow site is still found."""
 CONNECTED_WITHIN_S = 3.0
 MOST_ELSEWHERE = 20
-"""Services of a cluster that are asked where people reach them."""
+"""Maximum number of cluster services whose external addresses are requested."""
 MOST_PORTS = 8
 GOOD_BELOW = 400
 MOST_NAMES = 2
 _REFUSES_STRANGERS = (HTTPStatus.BAD_REQUEST, HTTPStatus.MISDIRECTED_REQUEST)
-"""So answers who wants to be asked by his name."""
+"""Statuses returned by a server that requires a specific Host header."""
 
 
 def _session(within_s: float = WITHIN_S) -> aiohttp.ClientSession:
@@ -57,7 +57,7 @@ def _session(within_s: float = WITHIN_S) -> aiohttp.ClientSession:
 
 
 async def pages_of(services: Iterable[Found]) -> dict[str, Front]:
-    """By service, what it has at ``/``; without those that have nothing there."""
+    """Return the page at ``/`` of each local service that has one."""
     known = tuple(services)
     async with _session(PAGE_WITHIN_S) as session:
         found = await asyncio.gather(*(_front(session, it) for it in known))
@@ -65,7 +65,7 @@ async def pages_of(services: Iterable[Found]) -> dict[str, Front]:
 
 
 async def pages_elsewhere(services: Iterable[Found]) -> dict[str, Front]:
-    """By service of a cluster, what it has where people reach it, also where nobody answers from here."""
+    """Return the user-facing page of each cluster service, even if it is unreachable from here."""
     known = [it for it in services if it.addresses and not kind_of(it.program)[1]]
     known.sort(key=lambda it: it.addresses[0].way)
     asked = [it for it in known if it.addresses[0].way is not Way.WITHIN][:MOST_ELSEWHERE]
@@ -76,18 +76,18 @@ async def pages_elsewhere(services: Iterable[Found]) -> dict[str, Front]:
 
 
 async def _elsewhere(session: aiohttp.ClientSession, addresses: Sequence[Address]) -> Front | None:
-    """The first of ``addresses`` that answers well; None where those that answer have no page."""
+    """Return the first address that returns a page, or None if those that respond have no page."""
     inside = [it.url for it in addresses if it.way is Way.WITHIN]
     within = next(iter(inside), "")
     silent: set[str] = set()
     has_answered = False
-    # What has only a name of its cluster is nobody's name here, or a stranger's.
+    # A cluster-internal name does not resolve here, or resolves to an unrelated host.
     for it in [it for it in addresses if it.url not in inside][:MOST_PORTS]:
         if urlsplit(it.url).netloc in silent:
             continue
         url, page = it.url, await _asked(session, it.url, it.host)
         if page is not None and _is_secured(url, page.leads_to):
-            # That says nothing of the service yet: who leads there is in front of all of them.
+            # The redirect comes from the ingress, so it shows nothing about the service.
             url = url.replace("http:", "https:", 1)
             page = await _asked(session, url, it.host)
         if page is None:
@@ -104,13 +104,13 @@ async def _elsewhere(session: aiohttp.ClientSession, addresses: Sequence[Address
 
 
 def _is_secured(url: str, leads_to: str) -> bool:
-    """Whether whoever asks for ``url`` is only sent to the same host by https."""
+    """Check whether a redirect only upgrades ``url`` to HTTPS on the same host."""
     there, here = urlsplit(urljoin(url, leads_to)), urlsplit(url)
     return (here.scheme, there.scheme) == ("http", "https") and here.hostname == there.hostname
 
 
 async def watchers_at(urls: Iterable[str]) -> dict[str, MonitoringTool]:
-    """What is there to watch others, by its address."""
+    """Return the monitoring tools found at ``urls``, by URL."""
     places = tuple(dict.fromkeys(urls))
     async with _session() as session:
         found = await asyncio.gather(*(_watcher(session, it) for it in places))
@@ -118,12 +118,12 @@ async def watchers_at(urls: Iterable[str]) -> dict[str, MonitoringTool]:
 
 
 async def _watcher(session: aiohttp.ClientSession, url: str) -> MonitoringTool | None:
-    # One after another: each may cost a site as much as a page.
+    # Send the requests in sequence: each may cost a site as much as a full page.
     return watcher_in(*[await _asked(session, urljoin(url, it)) for it in ("/", *OF_WATCHERS)])
 
 
 async def _front(session: aiohttp.ClientSession, service: Found) -> Front | None:
-    """Where ``service`` has a page; None where it has none."""
+    """Return the service's front page, or None if it has none."""
     if service.state or kind_of(service.program)[1]:
         return None
     return await front_page(session, service)
@@ -215,9 +215,9 @@ async def _better_probe(
 async def with_own_health(
     services: tuple[Found, ...], calls: Iterable[FoundCall]
 ) -> tuple[Found, ...]:
-    """``services`` without health pages that are really answered by whom they call.
+    """Return ``services`` without the health endpoints that are proxied to one of their callees.
 
-    Who answers only those that come by a name is asked by the names of the sites in front of it.
+    A service that requires a Host header is requested with the site names of its callers.
     """
     by_name = {it.name: it for it in services}
     behind: dict[str, list[Found]] = {}
@@ -237,7 +237,7 @@ async def with_own_health(
 async def _by_name(
     session: aiohttp.ClientSession, service: Found, sites: Mapping[str, Sequence[str]]
 ) -> Found:
-    """``service`` with the first usual page that it has for whoever comes for one of its ``sites``."""
+    """Return ``service`` with the first common health endpoint that works with a site's Host header."""
     names = tuple(dict.fromkeys((*service.sites, *sites.get(service.name, ()))))[:MOST_NAMES]
     if service.state or kind_of(service.program)[1] or not names:
         return service
@@ -254,7 +254,7 @@ async def _by_name(
 
 
 async def _own(session: aiohttp.ClientSession, service: Found, behind: list[Found]) -> Found:
-    """``service`` with the first usual page that is its own."""
+    """Return ``service`` with the first common health endpoint that it does not proxy to a backend."""
     web = [it for it in behind if not kind_of(it.program)[1]]
     if not service.health or service.health in service.pages or not web:
         return service
@@ -272,7 +272,7 @@ async def _own(session: aiohttp.ClientSession, service: Found, behind: list[Foun
 
 
 async def _asked(session: aiohttp.ClientSession, url: str, host: str = "") -> Answer | None:
-    """What ``url`` answers, to somebody who came for ``host``; None where nobody speaks HTTP."""
+    """Request ``url`` with the Host header ``host``. Return None if there is no HTTP response."""
     return await fetch(session, Target(url, host))
 
 
@@ -286,7 +286,7 @@ async def _is_health_page(
 
 
 class Where(Enum):
-    """Where an address leads."""
+    """Whether an address leads to this machine or to another."""
 
     HERE = "here"
     ELSEWHERE = "elsewhere"

@@ -1,4 +1,4 @@
-"""What people use of all the services that were found (pure)."""
+"""Selection of the user-facing service and URL to probe. No I/O."""
 
 from collections.abc import Container, Iterable, Mapping
 from typing import NamedTuple
@@ -20,22 +20,22 @@ _PORTS = {"http": 80, "https": 443}
 
 
 class Front(NamedTuple):
-    """What a service answers at ``/``."""
+    """The page that a service serves at ``/``."""
 
     url: str
     host: str = ""
-    """The name to be given, where this machine cannot find it by that."""
+    """Host header to send, if this machine cannot resolve the site's name to the service."""
     is_for_people: bool = True
     way: Way = Way.HERE
     is_reached: bool = True
-    """Whether it answered whoever asks from this machine."""
+    """Whether the page responded to a request from this machine."""
     within: str = ""
-    """Its address for whoever runs in the same cluster."""
+    """The page's address inside the cluster."""
     ca_file: str = ""
     verify_tls: bool = True
     warning: str = ""
     answer: Answer | None = None
-    """The page itself, for a service on this machine."""
+    """The response, for a service on this machine."""
 
 
 def people_use(
@@ -44,13 +44,11 @@ def people_use(
     pages: Mapping[str, Front],
     watchers: Container[str],
 ) -> Promised | None:
-    """Of the ``pages``, by service, that of whom nobody asks on behalf of people.
+    """Choose the probe target: the page of a service that no other listening service calls.
 
-    Who listens nowhere is asked by nobody: a nightly job that calls the site is not in front of it. Nor
-    are those whose pages are ``watchers``, such as Prometheus. What an API answers is read by
-    programs: it counts only where there is no page for people.
-
-    An Ingress, a load balancer or a port of all nodes is there for people, whoever else asks the service behind it.
+    Callers that do not listen, such as a nightly job, are ignored, as are monitoring tools
+    (``watchers``). An API is chosen only if there is no HTML page. A service behind an Ingress,
+    load balancer or NodePort counts as user-facing even if other services call it.
     """
     found = {
         it.name: it
@@ -80,9 +78,9 @@ def probe_of(name: str, page: Front) -> Promised:
 
 
 def who_answers(url: str, host: str, services: Iterable[Found]) -> str:
-    """Who listens at ``url``, for whoever comes for ``host``; empty where that is none of ``services``.
+    """Return the service that serves ``url`` with the Host header ``host``, or an empty string.
 
-    Of those who share a host, it is the one with the longest beginning of the path.
+    Among services that share a host, the one with the longest matching path prefix wins.
     """
     known = tuple(services)
     name, port = _place(url)
@@ -111,7 +109,7 @@ def _rank(page: Front) -> tuple[bool, Way, bool]:
 
 
 def seen_within(promise: Promised) -> Promised:
-    """The same for an engine that runs in the cluster: what answers here alone answers nobody there."""
+    """Switch the probe to the cluster-internal URL if its URL is local or was unreachable."""
     here = urlsplit(promise.url).hostname or ""
     if not promise.within or (promise.is_reached and not is_near(here)):
         return promise

@@ -1,4 +1,4 @@
-"""The local address at which each port of a service accepts connections (a shell)."""
+"""Discovery of the local address at which each port of a service accepts connections."""
 
 import asyncio
 from collections.abc import Iterable

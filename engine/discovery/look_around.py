@@ -1,4 +1,4 @@
-"""Looks at all that runs here: every tool at once, then the processes and their connections (a shell)."""
+"""Discovery scan: queries all orchestrators concurrently, then inspects processes and sockets."""
 
 import asyncio
 from collections import Counter
@@ -26,22 +26,22 @@ if TYPE_CHECKING:
 __all__ = ["TOOLS", "Surroundings", "Where", "look_around"]
 
 WATCHED_S = 2.0
-"""How long connections are watched: a call takes milliseconds, and comes again."""
+"""How long connections are sampled. A call lasts only milliseconds, but it recurs."""
 LOOK_EVERY_S = 0.05
 
 
 class Surroundings(msgspec.Struct, frozen=True):
-    """All that was found."""
+    """Everything that a discovery scan found."""
 
     services: tuple[Found, ...]
     calls: tuple[FoundCall, ...]
     metrics: Metrics
     promise: Promised | None = None
-    """What people use, where that can be known."""
+    """The user-facing URL to probe, if one was found."""
 
 
 async def look_around(where: Where, tell: Callable[[Looked], None]) -> Surroundings:
-    """Look, and ``tell`` of each tool as soon as it has answered."""
+    """Run a discovery scan, calling ``tell`` with each tool's result as soon as it arrives."""
     found: list[Found] = []
     for answer in asyncio.as_completed(_questions(where, tell)):
         looked = await answer
@@ -67,7 +67,7 @@ async def look_around(where: Where, tell: Callable[[Looked], None]) -> Surroundi
 
 
 def _questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
-    """What is asked of each tool; whom nobody can ask is told of at once."""
+    """Return the queries for each orchestrator. Unavailable ones are reported to ``tell`` at once."""
     wanted = (it for it in ORCHESTRATORS if it in where.tools)
     return [_answer(it, one) for it in wanted for one in finds(it).questions(where, tell)]
 
@@ -82,8 +82,8 @@ async def _answer(orchestrator: str, question: Awaitable[Looked]) -> Looked:
 async def _asked(
     services: tuple[Found, ...], known: Sequence[FoundCall], addresses: Iterable[str]
 ) -> tuple[tuple[Found, ...], Mapping[str, "Front"], Mapping[str, "MonitoringTool"]]:
-    """The services with health pages of their own, their pages for people, and who only watches."""
-    # aiohttp takes a third of a second to import: only for those who need it.
+    """Return the services with verified health endpoints, their front pages and any monitoring tools."""
+    # Imported here because aiohttp takes a third of a second to load.
     from engine.discovery.fronts import pages_elsewhere, pages_of, watchers_at, with_own_health
 
     services = await with_own_health(services, known)
@@ -94,7 +94,7 @@ async def _asked(
 
 
 async def _with_open_ports(services: tuple[Found, ...]) -> tuple[Found, ...]:
-    """The services, with the ports at which databases are asked."""
+    """Return the services, with a TCP health check added for each database."""
     from engine.discovery.open_ports import with_open_ports
 
     return await with_open_ports(services)
@@ -103,7 +103,7 @@ async def _with_open_ports(services: tuple[Found, ...]) -> tuple[Found, ...]:
 async def _counted(
     usual: str, services: tuple[Found, ...], watchers: Mapping[str, "MonitoringTool"]
 ) -> tuple[list[Looked], Metrics]:
-    """What the Prometheus counts that knows the most of ``services``, and what else is there to tell."""
+    """Return status messages, and the metrics of the Prometheus server that covers most services."""
     from engine.discovery.monitoring_tools import MonitoringTool
     from engine.discovery.pages import look_at_any_prometheus
 
@@ -120,7 +120,7 @@ async def _counted(
 
 
 def _told_apart(found: Iterable[Found]) -> tuple[Found, ...]:
-    """All of them by place and name; whose names would be one gets its place into it."""
+    """Sort the services by location and name, and add the location to names that collide."""
     ordered = sorted(found, key=lambda it: (it.place, it.name))
     count = Counter(internal_name(it.name) for it in ordered)
     taken: set[str] = set()
@@ -140,7 +140,7 @@ def _told_apart(found: Iterable[Found]) -> tuple[Found, ...]:
 async def _watched(
     services: tuple[Found, ...],
 ) -> tuple[tuple[Found, ...], Mapping[str, frozenset[str]]]:
-    """The services with their health pages, and who was connected to whom meanwhile."""
+    """Return the services with their health endpoints, and the connections seen in the meantime."""
     if not services:
         return services, {}
     from engine.discovery.pages import with_health

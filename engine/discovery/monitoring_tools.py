@@ -1,4 +1,4 @@
-"""Prometheus, Alertmanager and exporters, told by what they answer on whatever port (pure)."""
+"""Identification of Prometheus, Alertmanager and exporters by their responses. No I/O."""
 
 import re
 from contextlib import suppress
@@ -11,7 +11,7 @@ from engine.orchestrators.health_pages import Answer
 __all__ = ["OF_WATCHERS", "MonitoringTool", "is_watcher", "watcher_in"]
 
 OF_WATCHERS = ("/api/v1/status/buildinfo", "/api/v2/status")
-"""Only Prometheus and Alertmanager answer these, and those that speak their language."""
+"""Paths that only Prometheus, Alertmanager and compatible servers serve."""
 _TO_METRICS = re.compile(rb"href=[\"']?/?metrics\b")
 
 
@@ -19,12 +19,12 @@ _PROGRAMS = {"prometheus", "alertmanager", "grafana", "exporter", "thanos", "lok
 
 
 def is_watcher(program: str) -> bool:
-    """Whether ``program`` watches others, by its name: where nobody can ask it."""
+    """Check by name whether ``program`` is a monitoring tool, for when it cannot be queried."""
     return not _PROGRAMS.isdisjoint(re.split(r"[^a-z]+", program.lower()))
 
 
 class MonitoringTool(StrEnum):
-    """What people have beside their services, to watch them."""
+    """A type of monitoring tool that runs alongside the user's services."""
 
     PROMETHEUS = "prometheus"
     ALERTMANAGER = "alertmanager"
@@ -37,20 +37,20 @@ class _Build(msgspec.Struct):
 
 class _Said(msgspec.Struct, rename={"version_info": "versionInfo"}):
     data: _Build | None = None
-    """Of Prometheus."""
+    """Set by Prometheus."""
     version_info: _Build | None = None
-    """Of Alertmanager."""
+    """Set by Alertmanager."""
 
 
 def watcher_in(
     front: Answer | None, prometheus: Answer | None, alertmanager: Answer | None
 ) -> MonitoringTool | None:
-    """Who answers so at ``/`` and at ``OF_WATCHERS``; None for any other service."""
+    """Identify a monitoring tool from its responses at ``/`` and ``OF_WATCHERS``, or return None."""
     if _said(prometheus).data is not None:
         return MonitoringTool.PROMETHEUS
     if _said(alertmanager).version_info is not None:
         return MonitoringTool.ALERTMANAGER
-    # All exporters have the same front: a link to their metrics.
+    # Every exporter's front page links to its metrics.
     return MonitoringTool.EXPORTER if front and _TO_METRICS.search(front.body) else None
 
 

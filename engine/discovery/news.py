@@ -1,4 +1,4 @@
-"""What was found and a file does not have, and the other way round (pure)."""
+"""Differences between the discovered services and the settings file. No I/O."""
 
 from collections.abc import Iterable, Mapping
 
@@ -14,9 +14,9 @@ __all__ = ["new_calls", "news"]
 def news(
     found: Iterable[Found], resources: Mapping[str, Binding], manifest: Manifest
 ) -> tuple[tuple[Found, ...], tuple[str, ...]]:
-    """Services that are new, and names of those that were not found.
+    """Return the newly discovered services, and the names of configured ones that were not found.
 
-    A service that people have given another name is known by what restarts it.
+    A service that the user has renamed is recognized by its resource binding.
     """
     names = ServiceNames.of(manifest.service)
     bound = {_key(fields_of(it)): name for name, it in resources.items()}
@@ -32,9 +32,10 @@ def news(
 
 
 def new_calls(found: Iterable[FoundCall], manifest: Manifest) -> tuple[FoundCall, ...]:
-    """Calls between services of the manifest that it does not have, as far as they were seen.
+    """Return the observed calls between configured services that the manifest lacks.
 
-    What settings name counts only where it has no calls at all: people may have taken one out.
+    Calls inferred from a service's configuration count only if the manifest has no calls at all,
+    because the user may have removed one on purpose.
     """
     names = ServiceNames.of(manifest.service)
     known = {(it.caller, it.callee) for it in manifest.call}
@@ -47,6 +48,6 @@ def new_calls(found: Iterable[FoundCall], manifest: Manifest) -> tuple[FoundCall
 
 
 def _key(table: Mapping[str, object]) -> tuple[tuple[str, str], ...]:
-    """What tells one resource from another: what is left out is the same as what is empty."""
+    """Return a comparison key for a resource, treating omitted and empty fields alike."""
     named = {key: value for key, value in table.items() if value and key not in SAME_SERVICE}
     return tuple(sorted((key, str(value)) for key, value in named.items()))

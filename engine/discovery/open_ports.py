@@ -1,7 +1,7 @@
-"""Which port of this machine says whether a database takes connections (a shell).
+"""Discovery of TCP health checks for local databases.
 
-Databases have no page. Whoever else has none is not asked so: a web server or a worker pool that hangs
-still has the kernel take connections for it, and would be called well.
+Databases have no HTTP health endpoint. Other services get no TCP check, because the kernel still
+accepts connections for a hung web server or worker pool, which would then look healthy.
 """
 
 import asyncio
@@ -17,13 +17,13 @@ __all__ = ["with_open_ports"]
 
 
 async def with_open_ports(services: Iterable[Found]) -> tuple[Found, ...]:
-    """``services``, where each database has the local port that took a connection."""
+    """Return ``services`` with a TCP health check for each database that accepts a local connection."""
     return tuple(await asyncio.gather(*map(_with_port, services)))
 
 
 async def _with_port(service: Found) -> Found:
     is_asked = service.health or service.job or service.state
-    # The port of a container may be somebody else's on this machine.
+    # On the host, a container's port number may belong to another process.
     if is_asked or not kind_of(service.program)[1] or not shares_our_network(service.pid):
         return service
     for port in service.ports:

@@ -1,4 +1,4 @@
-"""By which addresses other machines reach this one, as its kernel says."""
+"""This machine's non-loopback IPv4 addresses, read from the kernel's routing table."""
 
 import re
 from pathlib import Path
@@ -6,12 +6,12 @@ from pathlib import Path
 __all__ = ["addresses_in", "own_addresses"]
 
 MOST_CHARACTERS = 1 << 20
-"""Of the kernel's table: a machine with thousands of containers has some 200 kB."""
+"""Maximum amount read from the table. A machine with thousands of containers has about 200 kB."""
 _LOCAL = re.compile(r"\|-- (\d+\.\d+\.\d+\.\d+)\n\s+/32 host LOCAL")
 
 
 def own_addresses(table: Path = Path("/proc/net/fib_trie")) -> list[str]:
-    """Those addresses; none where the kernel has no such ``table``."""
+    """Return this machine's non-loopback addresses, or none if ``table`` cannot be read."""
     try:
         with table.open() as file:
             return addresses_in(file.read(MOST_CHARACTERS))
@@ -20,6 +20,6 @@ def own_addresses(table: Path = Path("/proc/net/fib_trie")) -> list[str]:
 
 
 def addresses_in(table: str) -> list[str]:
-    """The addresses in the kernel's ``table`` that are this machine's own and lead to it from outside."""
+    """Return the local, non-loopback addresses in the text of ``/proc/net/fib_trie``."""
     found = dict.fromkeys(_LOCAL.findall(table))
     return [it for it in found if not it.startswith("127.")]

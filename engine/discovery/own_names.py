@@ -1,4 +1,4 @@
-"""Which services have another name in their telemetry than their owner gave them (pure)."""
+"""Aliases for services whose telemetry uses another name than their orchestrator. No I/O."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -12,7 +12,7 @@ __all__ = ["with_own_names"]
 
 
 def with_own_names(services: Iterable[Found]) -> Iterator[Found]:
-    """``services``, each with the names that are its alone, where they say more than ``Found.name``."""
+    """Yield ``services``, keeping only aliases that are unique and match no service's name."""
     known = tuple(services)
     names = ServiceNames(it.name for it in known)
     count = Counter(alias for it in known for alias in it.aliases)

@@ -1,6 +1,6 @@
-"""Asks a Prometheus server for its metrics, and services of this machine for their health pages (a shell).
+"""Discovery of local services' health endpoints and of a Prometheus server's metrics.
 
-Only where a service listens by itself, and only by GET: no address is guessed, and nothing is sent.
+Only GET requests are sent, and only to addresses on which a service listens. No address is guessed.
 """
 
 import asyncio
@@ -24,12 +24,12 @@ __all__ = ["look_at_any_prometheus", "look_at_prometheus", "with_health"]
 
 WITHIN_S = 2.0
 MOST_PORTS = 2
-"""Who listens on more is no ordinary web service."""
+"""Common health paths are not tried on a service with more ports, as it is no ordinary web service."""
 MAX_BYTES = 32 << 20
 
 
 async def with_health(services: tuple[Found, ...]) -> tuple[Found, ...]:
-    """``services`` with the page that answered for each."""
+    """Return ``services``, each with the health endpoint that responded, if any."""
     timeout = aiohttp.ClientTimeout(total=WITHIN_S)
     async with aiohttp.ClientSession(timeout=timeout) as session:
         return tuple(await asyncio.gather(*(_with_page(session, it) for it in services)))
@@ -44,7 +44,7 @@ async def _with_page(session: aiohttp.ClientSession, service: Found) -> Found:
         try:
             url, page = await _fetch_with_slash(session, tried)
         except TimeoutError:
-            break  # Who is as slow as that has enough to do, and finishes what nobody awaits any more.
+            break  # Do not add load to a slow service: it still processes abandoned requests.
         except (aiohttp.ClientError, OSError, ValueError):
             continue
         if page.status not in (HTTPStatus.OK, HTTPStatus.NO_CONTENT):
@@ -68,7 +68,7 @@ async def _fetch_with_slash(session: aiohttp.ClientSession, url: str) -> tuple[s
 async def look_at_any_prometheus(
     urls: Iterable[str], services: Iterable[Found]
 ) -> tuple[Looked, Metrics]:
-    """What the one of the servers at ``urls`` knows that knows the most of ``services``."""
+    """Query the Prometheus servers at ``urls`` and return the result that covers most services."""
     known = tuple(services)
     names = tuple(it.name for it in known)
     aliases = tuple((it.name, it.aliases) for it in known)
@@ -80,7 +80,7 @@ async def look_at_any_prometheus(
 async def look_at_prometheus(
     url: str, services: tuple[str, ...], aliases: Iterable[tuple[str, Iterable[str]]] = ()
 ) -> tuple[Looked, Metrics]:
-    """What the server at ``url`` knows of ``services``, by their names or ``aliases``."""
+    """Return a status message and the request metrics that the server has for ``services``."""
     url = url.rstrip("/")
     timeout = aiohttp.ClientTimeout(total=2 * WITHIN_S)
     try:

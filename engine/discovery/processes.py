@@ -1,6 +1,6 @@
-"""What the kernel tells of a service's processes: logs, ports, and to whom they are connected (a shell).
+"""Discovery of a service's logs, ports and connections from ``/proc``.
 
-Only what this user may see is seen: of processes of others, nothing.
+Only processes that the current user may inspect are visible.
 """
 
 import os
@@ -32,24 +32,24 @@ __all__ = [
 
 PROC = Path("/proc")
 MAX_PROCESSES = 256
-"""Of one service: more workers tell nothing new."""
+"""Maximum number of processes inspected per service. More workers add no information."""
 MAX_FILES = 4_096
-"""Of one process."""
+"""Maximum number of file descriptors inspected per process."""
 END_BYTES = 65_536
-"""Of a log: a line may have so many."""
+"""Number of bytes read from the end of a log. A single line can be this long."""
 _LISTENS = re.compile(r"--web\.listen-address(?:=|\0)([^\0]*:\d+)")
 CONTAINERS = {"docker", "compose"}
 
 
 def with_processes(service: Found, proc: Path = PROC) -> Found:
-    """``service`` with what its processes add, where it is one of this machine."""
+    """Return ``service`` with the details from its processes, if it runs on this machine."""
     if not service.pid:
         return service
     family = _family(service.pid, proc)
     listening = _listening(service.pid, family, proc)
     found = msgspec.structs.replace(service, ports=service.ports or tuple(sorted(listening)))
     if service.resource.get("type") in CONTAINERS:
-        # Its files are not those of this machine, and its environment is known from whoever runs it.
+        # A container has its own file system, and its runtime has already reported its environment.
         sites = _proxy_settings(service, family, proc, proc / str(service.pid) / "root").sites
         return msgspec.structs.replace(found, sites=found.sites or sites)
     texts = [it for pid in family for it in _texts(pid, proc)]
@@ -85,7 +85,7 @@ def _proxy_settings(service: Found, family: Iterable[int], proc: Path, root: Pat
 
 
 def _with_log(service: Found, family: Iterable[int], proc: Path) -> Found:
-    """``service`` with the most telling of the files that it or its supervisor writes."""
+    """Return ``service`` with the most useful log file that it or its supervisor writes."""
     files = [Written(it, _end(Path(it))) for it in (service.log, service.errors) if it]
     files += _written(family, proc)
     log = chosen(it for it in files if os.access(it.path, os.R_OK))
@@ -100,7 +100,7 @@ def _with_log(service: Found, family: Iterable[int], proc: Path) -> Found:
 
 
 def _family(first: int, proc: Path = PROC) -> tuple[int, ...]:
-    """A process and all that it has started."""
+    """Return the PIDs of a process and all its descendants."""
     found: list[int] = []
     rest = [first]
     while rest and len(found) < MAX_PROCESSES:
@@ -111,19 +111,19 @@ def _family(first: int, proc: Path = PROC) -> tuple[int, ...]:
 
 
 def _parent(pid: int, proc: Path) -> int:
-    """Who started a process; 0 where nobody can say."""
+    """Return the parent's PID, or 0 if it is unknown."""
     found = re.search(r"^PPid:\s*(\d+)", _text(proc / str(pid) / "status"), re.MULTILINE)
     return int(found[1]) if found else 0
 
 
 def _listening(pid: int, family: Iterable[int], proc: Path = PROC) -> dict[int, int]:
-    """The ports where a service listens, on its own network, each with the socket's inode."""
+    """Return the ports on which a service listens in its network namespace, with their socket inodes."""
     held = _held(family, proc)
     return {it.port: it.inode for it in _sockets(pid, proc) if it.listens and it.inode in held}
 
 
 def _programs(listening: Mapping[int, int], family: Iterable[int], proc: Path) -> tuple[str, ...]:
-    """What listens: an owner may call his database as he likes."""
+    """Return the names of the listening executables, which identify a database under any service name."""
     sockets = set(listening.values())
     found = (_link(proc / str(it) / "exe") for it in family if sockets & _held([it], proc))
     return tuple(dict.fromkeys(Path(it).name for it in found if it))
@@ -137,7 +137,7 @@ def _text(path: Path) -> str:
 
 
 def _link(path: Path) -> str:
-    """Where a link of the kernel leads, which may be no path; empty where this user may not know."""
+    """Return the target of a ``/proc`` link, which may not be a path, or "" if it is unreadable."""
     try:
         return os.readlink(path)  # noqa: PTH115 -- it is no path
     except OSError:
@@ -145,13 +145,13 @@ def _link(path: Path) -> str:
 
 
 def _texts(pid: int, proc: Path) -> Iterator[str]:
-    """The variables and the arguments that a process was started with."""
+    """Yield the environment variables and command-line arguments of a process."""
     for name in ("environ", "cmdline"):
         yield from _text(proc / str(pid) / name).split("\0")
 
 
 def _written(family: Iterable[int], proc: Path) -> Iterator[Written]:
-    """The files that processes append to, or write without reading: logs are, tables are not."""
+    """Yield the files that the processes have open for appending or write-only, as logs are."""
     seen: set[str] = set()
     for pid in family:
         folder = proc / str(pid)
@@ -161,7 +161,7 @@ def _written(family: Iterable[int], proc: Path) -> Iterator[Written]:
             if path in seen or not path.startswith("/") or not _is_appended(folder, number):
                 continue
             seen.add(path)
-            # In a namespace of its own the same path may lead to another file.
+            # In another mount namespace the same path may be a different file.
             with suppress(OSError):
                 if Path(path).is_file() and file.samefile(path):
                     yield Written(path, _end(Path(path)), max(number, 1))
@@ -176,7 +176,7 @@ def _descriptors(process: Path) -> list[int]:
 
 
 def _is_appended(process: Path, number: int) -> bool:
-    """Whether a file was opened to add to it: what is also read is one only when it grows at its end."""
+    """Check whether a file descriptor is write-only, or read-write in append mode."""
     found = re.search(r"^flags:\s*([0-7]+)", _text(process / "fdinfo" / str(number)), re.MULTILINE)
     flags = int(found[1], 8) if found else os.O_RDONLY
     how = flags & os.O_ACCMODE
@@ -184,7 +184,7 @@ def _is_appended(process: Path, number: int) -> bool:
 
 
 def _end(log: Path) -> bytes:
-    """The last part of a file; empty where it is, or cannot be read."""
+    """Return the last ``END_BYTES`` of a file, or empty bytes if it cannot be read."""
     try:
         with log.open("rb") as file:
             file.seek(max(0, log.stat().st_size - END_BYTES))
@@ -194,7 +194,7 @@ def _end(log: Path) -> bytes:
 
 
 def _held(family: Iterable[int], proc: Path = PROC) -> set[int]:
-    """The sockets of processes, by inode."""
+    """Return the inodes of the sockets that the processes have open."""
     found: set[int] = set()
     for pid in family:
         folder = proc / str(pid)
@@ -206,7 +206,7 @@ def _held(family: Iterable[int], proc: Path = PROC) -> set[int]:
 
 
 def _sockets(pid: int, proc: Path = PROC) -> Iterator[Socket]:
-    """All sockets of the network that a process lives in."""
+    """Yield all TCP sockets in the network namespace of a process."""
     for table in ("tcp", "tcp6"):
         yield from read(_text(proc / str(pid) / "net" / table))
 
@@ -216,7 +216,7 @@ def _network(pid: int) -> str:
 
 
 def shares_our_network(pid: int) -> bool:
-    """Whether the ports of a process are those of this machine, as whoever asks sees it."""
+    """Check whether a process is in the same network namespace as this one."""
     return bool(pid) and _network(pid) == _network(os.getpid())
 
 
@@ -234,10 +234,10 @@ def listening_addresses(service: Found) -> dict[int, list[str]]:
 
 
 class Connections:
-    """Who was connected to whom, over as many looks as are taken."""
+    """Accumulates the connections between services over repeated samples."""
 
     def __init__(self, services: Iterable[Found]) -> None:
-        """Watch those of ``services`` that have processes here."""
+        """Track those of ``services`` that have a process on this machine."""
         self._here = [it for it in services if it.pid]
         self._by_port = {
             (_network(it.pid), port): it.name
@@ -251,7 +251,7 @@ class Connections:
         self.seen: dict[str, set[str]] = {it.name: set() for it in self._here}
 
     def look(self) -> None:
-        """See who is connected now."""
+        """Sample the current connections."""
         tables: dict[str, list[Socket]] = {}
         for service in self._here:
             network = _network(service.pid)
@@ -273,22 +273,22 @@ class Connections:
         )
 
     def result(self) -> Mapping[str, frozenset[str]]:
-        """By caller, whom it was connected to."""
+        """Return, for each caller, the services that it was connected to."""
         return {name: frozenset(callees) for name, callees in self.seen.items()}
 
 
 def metrics_addresses(proc: Path = PROC) -> tuple[str, ...]:
-    """Where Prometheus and its like listen, by what they were started with: everybody may read that."""
+    """Return the URLs from the ``--web.listen-address`` flags of all processes, such as Prometheus."""
     found = (
         it[1]
         for folder in proc.glob("[0-9]*")
         if (it := _LISTENS.search(_text(folder / "cmdline")))
     )
-    # Without a host it listens everywhere.
+    # An address without a host means all interfaces.
     places = (re.sub(r"^(?:0\.0\.0\.0|\[::\])?:", "127.0.0.1:", it) for it in found)
     return tuple(sorted({f"http://{it}/" for it in places}))
 
 
 def taken_ports() -> frozenset[int]:
-    """Where somebody listens on this machine's network."""
+    """Return the ports that are in use for listening on this machine."""
     return frozenset(it.port for it in _sockets(os.getpid()) if it.listens)

@@ -1,4 +1,4 @@
-"""The least rights that watching and mending need, as texts that people apply themselves (pure)."""
+"""The minimum permissions for monitoring and remediation, as text for the user to apply. No I/O."""
 
 from collections.abc import Iterable
 
@@ -10,7 +10,7 @@ __all__ = ["rights_text"]
 
 
 def rights_text(services: Iterable[Found], user: str) -> str:
-    """One part for each tool that runs some of ``services``, for ``user``, who the engine runs as."""
+    """Return the permissions that the engine's account ``user`` needs, one section per orchestrator."""
     bindings = {it.name: binding for it in services if (binding := binding_of(it.resource))}
     parts = [
         "\n".join([f"# {it.what}", *([f"# {it.place}"] if it.place else []), it.text.rstrip()])

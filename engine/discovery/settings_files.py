@@ -1,7 +1,7 @@
-"""The settings files of a program, as far as its arguments or its usual place name them: they are read only.
+"""Read-only access to a program's config files, found from its arguments or its default path.
 
-Passwords are in them too. So their lines go where those of an environment go, and nowhere else; only the
-names of web sites and the paths of their certificates may be told.
+These files may contain passwords, so their lines are handled like environment variables and never
+shown. Only site names and certificate paths may be shown.
 """
 
 import re
@@ -17,17 +17,20 @@ _FILE = re.compile(
     r"(?:^|[\s=(])([^\s=()]+\.(?:conf|cfg|cnf|ini|toml|ya?ml|json|properties))(?=$|[\s)])"
 )
 _INCLUDE = re.compile(r"(?:^|[\s;{])include\w*\s+['\"]?([^\s;'\"]+)", re.IGNORECASE)
-"""nginx, Apache and Redis have the same word for it."""
+"""nginx, Apache and Redis all use the ``include`` directive."""
 _SITE = re.compile(r"(?:^|[\s;{])(?:server_name|ServerName|ServerAlias)\s+([^;#]+)")
 _CERTIFICATE = re.compile(
     r"(?:^|[\s;{])(?:ssl_certificate|SSLCertificateFile|crt|tls)\s+['\"]?(/[^\s;'\"]+)"
 )
-"""The directives of nginx, Apache, HAProxy and Caddy."""
+"""The certificate directives of nginx, Apache, HAProxy and Caddy."""
 _HOST = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)*", re.IGNORECASE)
 
 
 def lines_of(arguments: Iterable[str], programs: Iterable[str], folder: Path) -> Iterator[str]:
-    """What the settings say that ``arguments`` name from ``folder``, or else those where a package puts them."""
+    """Yield the lines of the config files named in ``arguments``, or else of the defaults in /etc.
+
+    Relative paths are resolved against ``folder``, and includes are followed.
+    """
     named = [folder / it for text in arguments for it in _FILE.findall(text)]
     usual = [Path("/etc", it, f"{it}.conf") for it in programs]
     rest = [it for it in named if it.is_file()] or usual
@@ -44,7 +47,7 @@ def lines_of(arguments: Iterable[str], programs: Iterable[str], folder: Path) ->
 
 
 def files_matching(folder: Path, pattern: str) -> list[Path]:
-    """The files that an ``include`` means."""
+    """Return the files that match an ``include`` pattern."""
     root, rest = (Path("/"), pattern.lstrip("/")) if pattern.startswith("/") else (folder, pattern)
     try:
         return sorted(root.glob(rest))[:MOST_FILES]
@@ -53,7 +56,7 @@ def files_matching(folder: Path, pattern: str) -> list[Path]:
 
 
 def lines_in(file: Path) -> Iterator[str]:
-    """The lines of ``file`` that are no comments."""
+    """Yield the lines of ``file``, without comments and blank lines."""
     try:
         with file.open("rb") as opened:
             text = opened.read(MAX_BYTES).decode(errors="replace")
@@ -65,7 +68,7 @@ def lines_in(file: Path) -> Iterator[str]:
 
 
 def sites_in(lines: Iterable[str]) -> tuple[str, ...]:
-    """The hosts as which a web server answers, where its settings spell them out."""
+    """Return the literal virtual host names in a web server's configuration."""
     found = (it for line in lines for named in _SITE.findall(line) for it in named.split())
     return tuple(dict.fromkeys(filter(is_host_name, found)))[:MOST_SITES]
 

@@ -1,4 +1,4 @@
-"""The GET requests of discovery: one page, a chain of redirects, and a server's certificate (a shell)."""
+"""HTTP and TLS requests for discovery: single pages, redirect chains and server certificates."""
 
 import asyncio
 import re
@@ -26,7 +26,7 @@ from engine.telemetry.redirects import MAX_REDIRECTS, Target, redirect_target
 MAX_BYTES = 64 << 10
 HANDSHAKE_TIMEOUT_S = 3.0
 MAX_FILES = 64
-"""Of one directory, in the search for a certificate authority."""
+"""Maximum number of files per directory to check for a certificate authority."""
 MAX_AUTHORITIES = 8
 MAX_HOSTS = 256
 MAX_CANDIDATES = 16
@@ -76,22 +76,22 @@ async def is_catch_all(session: aiohttp.ClientSession, target: Target, page: Ans
 
 
 class Visit(NamedTuple):
-    """Where a request ended after the redirects within the site."""
+    """The result of a request after following the redirects within the site."""
 
     target: Target
     """The last request that got a response."""
     answer: Answer
-    """Its response. It is a redirect only if that could not be followed."""
+    """The last response. It is a redirect only if the redirect could not be followed."""
     is_redirected: bool = False
 
     @property
     def is_good(self) -> bool:
-        """Check whether the visit ended on a page."""
+        """Whether the visit ended on a page, not on an error or a redirect."""
         return self.answer.status < HTTPStatus.BAD_REQUEST and not self.answer.leads_to
 
     @property
     def is_tls(self) -> bool:
-        """Check whether the last request used TLS."""
+        """Whether the last request used TLS."""
         return self.target.url.startswith("https:")
 
 

@@ -1,4 +1,4 @@
-"""Connections of this machine, as ``/proc/net/tcp`` lists them (pure)."""
+"""Parsing of the TCP socket table in ``/proc/net/tcp``. No I/O."""
 
 import ipaddress
 from collections.abc import Collection, Iterable, Iterator
@@ -14,17 +14,17 @@ class Socket(NamedTuple):
     """One TCP socket."""
 
     inode: int
-    """By which a process holds it."""
+    """The inode, which links the socket to a process's file descriptor."""
     address: str
     port: int
     listens: bool
     peer: str
-    """Address of the other side; empty where it listens."""
+    """The remote address. Empty for a listening socket."""
     peer_port: int
 
 
 def read(table: str) -> Iterator[Socket]:
-    """The sockets in ``/proc/net/tcp`` or ``/proc/net/tcp6`` that listen or are connected."""
+    """Yield the listening and established sockets in ``/proc/net/tcp`` or ``/proc/net/tcp6``."""
     for line in table.splitlines()[1:]:
         fields = line.split()
         if len(fields) < 10 or fields[3] not in {ESTABLISHED, LISTENS}:
@@ -35,7 +35,7 @@ def read(table: str) -> Iterator[Socket]:
 
 
 def outgoing(sockets: Iterable[Socket]) -> list[Socket]:
-    """Return the connections of one network that were opened from it, without those that a listener accepted."""
+    """Return the outgoing connections among the sockets of one network namespace."""
     known = list(sockets)
     listeners = {(it.address, it.port) for it in known if it.listens}
     return [
@@ -46,7 +46,7 @@ def outgoing(sockets: Iterable[Socket]) -> list[Socket]:
 
 
 def connect_addresses(bound: Collection[str]) -> tuple[str, ...]:
-    """Return the addresses to try for a port whose listeners are ``bound`` to these, the best first."""
+    """Return the addresses to connect to for a port that is bound to ``bound``, best first."""
     usable = [it for it in bound if not ipaddress.ip_address(it).is_link_local]
     if not usable or _ANY[0] in usable or "127.0.0.1" in usable:
         return ("127.0.0.1",)
@@ -56,7 +56,7 @@ def connect_addresses(bound: Collection[str]) -> tuple[str, ...]:
 
 
 def _end(text: str) -> tuple[str, int]:
-    """``0100007F:1F90`` as an address and a port: words of four bytes, in this machine's order."""
+    """Parse an address and port such as ``0100007F:1F90`` (four-byte words in host byte order)."""
     address, _, port = text.partition(":")
     words = [bytes.fromhex(address[at : at + 8])[::-1] for at in range(0, len(address), 8)]
     found = ipaddress.ip_address(b"".join(words))

@@ -1,4 +1,4 @@
-"""What was found, as its owner reads it on a terminal (pure)."""
+"""Formatting of discovery results for the terminal. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -24,14 +24,14 @@ _NO_CALLS = (
 
 
 def looked_lines(looked: Looked) -> Iterator[str]:
-    """What one tool said, with the command that gives what is missing."""
+    """Yield one tool's status line, followed by the command that fixes a problem, if any."""
     yield f"{'✓' if looked.answered else '○'} {looked.tool:<12}{looked.said}"
     if looked.mend:
         yield f"  {'':<12}{looked.mend}"
 
 
 def table_lines(services: Sequence[Found], metrics: Metrics) -> Iterator[str]:
-    """One line for each service."""
+    """Yield a table with a header and one line per service."""
     rows = [HEAD, *(_row(it, metrics) for it in services)]
     widths = [max(len(row[at]) for row in rows) for at in range(len(HEAD))]
     for row in rows:
@@ -74,7 +74,7 @@ def _has_orchestrator_log(service: Found) -> bool:
 
 
 def calls_lines(calls: Iterable[FoundCall], services: Sequence[Found] = ()) -> Iterator[str]:
-    """Who calls whom, each with how it is known; of several ``services`` also that nobody calls another."""
+    """Yield each service's callees with the evidence, or a hint if several services have no calls."""
     by_caller: dict[str, list[str]] = {}
     for call in calls:
         by_caller.setdefault(call.caller, []).append(f"{call.callee} ({call.known_by.in_words})")
@@ -85,7 +85,7 @@ def calls_lines(calls: Iterable[FoundCall], services: Sequence[Found] = ()) -> I
 
 
 def promise_lines(promise: Promised | None) -> Iterator[str]:
-    """What people use, or what to do where that is not known."""
+    """Yield a description of the probe target, or instructions if none was found."""
     yield from _address_lines(promise)
     if promise is None:
         return

@@ -1,4 +1,4 @@
-"""Which of the files that a service writes is its log (pure; what is in them is handed in)."""
+"""Selection of a service's log among the files that it writes. No I/O."""
 
 import re
 from collections.abc import Iterable
@@ -9,9 +9,9 @@ __all__ = ["Written", "chosen", "is_json", "tells"]
 
 BY_SUPERVISOR, STDERR = 0, 2
 _CONTROL = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
-"""In no text; colours begin with 0x1b."""
+"""Control bytes that do not occur in text. 0x1b is allowed because it starts colour codes."""
 _SENTENCE = re.compile(rb"\s*\{|.*[A-Za-z]{2}.*\s.*\S")
-"""A line of a log is an object of JSON, or has words."""
+"""Matches a log line: a JSON object, or text with several words."""
 _LEVEL = re.compile(
     rb"\b(debug|info|notice|note|warn|warning|error|fatal|critical|severe)\b", re.IGNORECASE
 )
@@ -19,19 +19,20 @@ _ERROR = re.compile(r"err(or)?s?([._-]|$)", re.IGNORECASE)
 
 
 class Written(msgspec.Struct, frozen=True):
-    """A file that a service writes to, by appending or without ever reading it."""
+    """A file that a service has open for appending or write-only."""
 
     path: str
     end: bytes = b""
-    """Its last part, as far as it was read."""
+    """The last bytes of the file."""
     descriptor: int = 0
-    """By which number its process knows it; 0 where its supervisor writes it."""
+    """The file descriptor number, or 0 if the service's supervisor writes the file."""
 
 
 def tells(end: bytes) -> bool:
-    """Whether a file that ends so is a log: lines of words, or of JSON.
+    """Check whether the end of a file looks like a log, with mostly text or JSON lines.
 
-    Tables, journals for recovery and a Redis' append-only file are written in the same way, and are none.
+    This excludes database tables, write-ahead logs and Redis append-only files, which are opened in
+    the same way.
     """
     lines = [line for line in end.split(b"\n") if line.strip()]
     if not lines or _CONTROL.search(end):
@@ -40,22 +41,22 @@ def tells(end: bytes) -> bool:
 
 
 def is_json(end: bytes) -> bool:
-    """Whether the last whole line is a JSON object."""
+    """Check whether the last complete line looks like a JSON object."""
     whole = end.split(b"\n")[:-1]
     return next((line.lstrip().startswith(b"{") for line in reversed(whole) if line.strip()), False)
 
 
 def chosen(files: Iterable[Written]) -> Written | None:
-    """The first of ``files`` that tells the most of how its service is; None where none is a log.
+    """Return the most useful log among ``files``, or None if none is a log.
 
-    What a service writes to its output is meant for whoever runs it. A log of errors may be empty for
-    weeks, and yet is the one to read: so it comes before those that count requests.
+    Standard output and standard error come first. An error log comes before an access log, even
+    though it may be empty for weeks.
     """
     return min(filter(_is_log, files), key=_rank, default=None)
 
 
 def _is_log(file: Written) -> bool:
-    """What its owner names is one whatever stands there; an output may be of single words."""
+    """Check whether a file is a log. A supervisor's file always is; stdout may have one-word lines."""
     if not file.end or file.descriptor == BY_SUPERVISOR:
         return True
     return not _CONTROL.search(file.end) if file.descriptor <= STDERR else tells(file.end)

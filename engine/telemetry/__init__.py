@@ -1,1 +1,1 @@
-"""Telemetry in: sources, parsers, and the windows over which brains look at it."""
+"""Telemetry ingestion: sources, parsers, and the sliding windows that the agents query."""

@@ -1,6 +1,6 @@
-"""Logs that the actuator reads for whoever may not: both sides of what is said at its door.
+"""Client and request format for logs that only the actuator has permission to read.
 
-The other side is ``engine.actuator.log_socket``.
+The server is ``engine.actuator.log_socket``.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ __all__ = ["LogWanted", "log_of_actuator", "read_wish"]
 
 
 class LogWanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One log, from a Unix second on; 0: from now on."""
+    """Request to stream one log from the Unix time ``since_s``. 0 means from now on."""
 
     log: str
     since_s: int = 0
@@ -27,16 +27,16 @@ _decoder = msgspec.json.Decoder(LogWanted)
 
 
 def read_wish(line: bytes) -> LogWanted:
-    """The wish in ``line``.
+    """Parse one line as a log request.
 
     Raises:
-        ValueError: there is none.
+        ValueError: The line is not a valid request.
     """
     return _decoder.decode(line)
 
 
 def log_of_actuator(socket: Path, log: str) -> Opened:
-    """What the actuator behind ``socket`` reads of ``log``."""
+    """Return an opener that streams ``log`` from the actuator's socket."""
 
     @asynccontextmanager
     async def opened(since_s: int) -> AsyncGenerator[asyncio.StreamReader]:

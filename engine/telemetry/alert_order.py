@@ -1,7 +1,7 @@
-"""News of alerts, told in whatever order: what is over does not begin again (pure).
+"""Filtering of out-of-order alert notifications, so that resolved alerts do not reopen. No I/O.
 
-Clusters of Alertmanagers deliver at least once, and now and then the news of a beginning after that
-of its end. An alert that began before its known end is therefore not a new one.
+Alertmanager clusters deliver at least once, and sometimes send "firing" after "resolved". An alert
+that started before its known end is therefore ignored.
 """
 
 import msgspec
@@ -9,35 +9,38 @@ import msgspec
 from engine.telemetry.records import Alert
 
 REMEMBERED_MS = 15 * 60_000
-"""Late news comes within minutes. Who still says after this long that an alert fires is believed:
-of two Prometheus servers one may have ended it too early."""
+"""How long an alert's state is remembered. Late notifications arrive within minutes.
+
+After this time "firing" is accepted again, because one of two Prometheus servers may have resolved
+the alert too early.
+"""
 MAX_REMEMBERED = 4_096
-"""Alerts, the last ones that were heard of."""
+"""Maximum number of alerts tracked. The least recently updated are dropped."""
 
 
 class _Heard(msgspec.Struct, frozen=True, gc=False):
     begun_s: float
-    """Its newest beginning."""
+    """The latest start time."""
     ended_s: float
-    """Its newest end."""
+    """The latest end time."""
     at_ms: int
-    """When that was heard."""
+    """When the latest notification was received."""
 
 
 _NEVER = _Heard(float("-inf"), float("-inf"), 0)
 
 
 class AlertOrder:
-    """The newest that was heard of each alert."""
+    """Tracks each alert's latest start and end times, to detect stale notifications."""
 
     def __init__(self) -> None:
         self.late = 0
-        """Messages that told of what was over."""
+        """Number of stale notifications."""
         self._heard: dict[tuple[str, str], _Heard] = {}
-        """By service and fingerprint, the last one heard of last."""
+        """State by service and fingerprint, least recently updated first."""
 
     def is_news(self, alert: Alert, now_ms: int) -> bool:
-        """Whether ``alert`` says how things are now; one that is late is counted."""
+        """Record ``alert`` and return whether it is current. Stale notifications are counted."""
         key = (alert.service, alert.fingerprint)
         heard = self._heard.get(key, _NEVER)
         if now_ms - heard.at_ms > REMEMBERED_MS:

@@ -1,25 +1,25 @@
-"""Time cut into bins, and what is counted in each: the common shape of derived signals (pure)."""
+"""Counts and durations in fixed time bins, for signals derived from spans and logs. No I/O."""
 
 from array import array
 from collections import deque
 from collections.abc import Iterable
 
 BIN_S = 15.0
-"""Spans and log lines are counted by so many seconds."""
+"""Width of a time bin for spans and log lines."""
 MAX_BINS = 256
-"""Kept of one thing that is counted: a good hour."""
+"""Maximum number of bins per signal, just over one hour."""
 MAX_VALUES = 48
-"""Durations kept of one bin; of more only their number is kept."""
+"""Maximum number of durations stored per bin. Further events are only counted."""
 
 
 class Bin:
-    """What was counted in one stretch of ``BIN_S``."""
+    """The counts for one interval of ``BIN_S`` seconds."""
 
     __slots__ = ("count", "errors", "place", "values")
 
     def __init__(self, place: int) -> None:
         self.place = place
-        """Which stretch: ``place * BIN_S`` is when it begins."""
+        """The bin's index. The bin starts at ``place * BIN_S``."""
         self.count = 0
         self.errors = 0
         self.values = array("d")
@@ -27,7 +27,7 @@ class Bin:
 
 
 class Binned:
-    """One thing that is counted, by bins; the oldest go."""
+    """The recent time bins of one signal. The oldest bins are dropped."""
 
     __slots__ = ("bins",)
 
@@ -37,7 +37,7 @@ class Binned:
     def add(
         self, at_s: float, value: float | None = None, *, error: bool = False, times: int = 1
     ) -> None:
-        """Count one, or so many; late comers count in the newest bin that is not newer than theirs."""
+        """Count ``times`` events. Late events are counted in the newest bin."""
         place = int(at_s // BIN_S)
         newest = self.bins[-1] if self.bins else None
         if newest is None or newest.place < place:
@@ -49,12 +49,12 @@ class Binned:
             newest.values.append(value)
 
     def between(self, from_s: float, to_s: float) -> list[Bin]:
-        """The bins that begin in ``from_s <= t < to_s``, oldest first."""
+        """Return the bins that start in ``from_s <= t < to_s``, oldest first."""
         return [each for each in self.bins if from_s <= each.place * BIN_S < to_s]
 
 
 def tally(bins: Iterable[Bin]) -> tuple[int, int]:
-    """How many were counted in these bins, and how many of them were errors."""
+    """Return the total count and the error count of ``bins``."""
     count = errors = 0
     for each in bins:
         count += each.count

@@ -1,8 +1,8 @@
-"""The words by which software tells what is wrong with it, and what the rest of a line makes of them (pure).
+"""Log message patterns that identify known causes, and context rules that refine them. No I/O.
 
-A sign is a text that stands in every such line, in small letters and without digits, and a pattern
-where the text alone could mean something else. Nearly all lines lack all texts and cost nothing
-more. Patterns have bounded repetitions only.
+Each entry has a lower-case substring that occurs in every matching line, plus a regular expression
+if the substring alone is ambiguous. Most lines contain none of the substrings and need no further
+matching. The regular expressions use only bounded repetition.
 """
 
 from collections.abc import Mapping
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 __all__ = ["RATHER", "SIGNS"]
 
 _NOT_ANSWERED_HERE = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
-"""Lines about requests that the service itself answered name a path, and no host."""
+"""Excludes lines about requests that the service served itself, which have a path but no host."""
 _5XX = r"\b5[0-3]\d\b(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|from|on|after|when|while)\b)"
 _ANSWERED = r"(?:answer|return|respond|repli|reply|fail)(?:s|ed|ing)?"
 _KEY = r"[ -](?:access )?(?:token|key|secret)"
@@ -22,12 +22,15 @@ _OF_CALLERS = (
     r"|\b(?:client|remote|source|peer)?_?(?:ip_?)?addr(?:ess)?="
 )
 _NOT_OF_CALLERS = rf"^(?!.*(?:{_OF_CALLERS}))"
-"""Whoever checks the keys of others logs the same words as whoever is refused: his line tells who came."""
+"""Excludes lines that mention a client.
+
+A service that rejects a client's key logs the same words as a service whose own key is rejected.
+"""
 _CALLED = (
     r"(?=.*(?:https?://|\b(?:calling|calls? to|upstream|our)\b|\b(?:response|answer|reply) (?:of|from) "
     r"|\b(?:answered|responded|returned|replied|said)\b))"
 )
-"""A call that the service made itself."""
+"""Requires the line to mention an outgoing call."""
 _IN_VAIN = (
     r"\b(?:time[d-]? ?out|could not|couldn't|cannot|unable to)\b.{0,40}?"
     r"\b(?:acquir|obtain|fetch|get|wait|check|borrow)\w{0,4}(?: out| for)?(?: an?)?(?: open| new)? connection\b"
@@ -35,7 +38,8 @@ _IN_VAIN = (
 
 SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
     "disk-full": (
-        # ENOSPC and EDQUOT as C libraries say them, and so Python, Go, Rust, Java, Node and nginx.
+        # ENOSPC and EDQUOT messages of C libraries, also used by Python, Go, Rust, Java, Node and
+        # nginx.
         *("no space left on device", "disk quota exceeded", ("enospc", r"\benospc\b(?!: system)")),
         ("[errno", r"\[errno (?:28|122)\]"),
         *("auf dem gerät ist kein speicherplatz", "aucun espace disponible sur le périphérique"),  # codespell:ignore ist,espace
@@ -43,14 +47,14 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("não há espaço disponível no disp", "geen ruimte meer over op", "brak miejsca na urządzeni"),
         *("на устройстве не осталось свободного", "デバイスに空き領域がありません"),
         *("设备上没有空间", "裝置上已無多餘空間", "장치에 남은 공간이 없음"),
-        # .NET, SQLite, MySQL, RabbitMQ, Elasticsearch, Redis; and what people write themselves.
+        # .NET, SQLite, MySQL, RabbitMQ, Elasticsearch, Redis, and common custom messages.
         *("not enough space on the disk", "out of disk space", "disk resource limit alarm set"),
         ("full", r"(?:\b(?:disk|file ?system|partition)|/dev/\w{2,20})(?: space)?(?: is)?(?: now)? full\b"),
         ("is full", r"\bthe table [\"'`][^\"'`]{0,64}[\"'`] is full"),
         *("read-only-allow-delete", "read-only / allow delete"),
         ("flood stage disk watermark", r"watermark \[[^\]]{1,20}\] exceeded"),
     ),
-    # PyTorch; others have the words of a full disk.
+    # PyTorch. Other programs report it as a full disk.
     "shared-memory-full": ("workers are out of shared memory",),
     "database-full": (
         # Oracle (ORA-01650 to 01655, 00257), SQL Server (1105, 9002), Db2.
@@ -59,7 +63,7 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("is full", r"\btransaction log for (?:the )?database\b.{0,140} is full\b|\bfilegroup is full\b"),
     ),
     "inodes-used-up": (("inodes", r"\b(?:no (?:more |free )?|out of (?:free )?)inodes\b|\binodes (?:are |is )?(?:exhausted|used up|full)\b"),),
-    # Linux counts connections that it follows, and neighbours.
+    # Linux connection tracking and neighbour tables.
     "kernel-limit": ("table full, dropping packet", "neighbor table overflow", "neighbour table overflow"),
     "data-not-saved": (
         ("misconf", r"\bmisconf redis\b|\bmisconf errors writing to the aof\b"),
@@ -82,7 +86,7 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("path validation failed", r"validity check failed|expired"),
     ),
     "certificate-out-of-time": (
-        # .NET has one word for both; who writes his own sentence often has one, too.
+        # .NET, and many custom messages, do not distinguish "expired" from "not yet valid".
         "nottimevalid",
         ("not yet valid", r"\bexpired,? or (?:is )?not yet valid"),
     ),
@@ -95,11 +99,11 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("dailylimitexceeded", "servicequotaexceeded", "daily message quota exceeded"),
         ("payment required", r"\b402\b.{0,20}payment required"),
         ("exceeded quota:", r"\bforbidden: exceeded quota:"),
-        # Google's of a day; one by the minute is a rate, has other words, and passes by itself.
+        # Google's daily quota. Per-minute rate limits have another message and clear on their own.
         ("quotaexceeded", r"\bquotaexceeded\b"),
     ),
     "credential-refused": (
-        # PostgreSQL, in the languages that it speaks.
+        # PostgreSQL, including its translations.
         ("password authentication failed", r"authentication failed for (?:user|role) \\?[\"'“«]"),
         *("passwort-authentifizierung für benutzer", "authentification par mot de passe échouée"),  # codespell:ignore authentification,mot
         *("la autentificación password falló", "autenticazione con password fallita"),
@@ -127,13 +131,14 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("permission denied (publickey", "token expired and refresh token is not set"),
     ),
     "permission-denied": (
-        # EACCES as C libraries say it: with its number, behind a call, or as a class of its own.
+        # EACCES from C libraries: with its number, after a system call's name, or as an exception
+        # class.
         ("permission denied", r"\[errno 13\]|\beacces\b|\(13: perm|\(os error 13\)|permissionerror"),
         (": permission denied", r"^(?!.*\buser ).*\b(?:open|mkdir|create|write|read|stat|unlink|remove|rename|exec) [^\s:]{1,250}: permission denied"),
         *("connect: permission denied", "bind: permission denied"),
         ("(permission denied)", r"filenotfoundexception: "),
         *("java.nio.file.accessdeniedexception", "unauthorizedaccessexception: access to the path"),
-        # Clouds.
+        # Cloud providers.
         ("accessdenied", r"<code>accessdenied<|\(accessdenied(?:exception)?\) when calling|accessdenied: access denied|error code: accessdenied|\baccessdeniedexception: user: arn:"),
         ("is not authorized to perform", r"\barn:aws"),
         *("iam_permission_denied", "authorizationpermissionmismatch"),
@@ -153,9 +158,9 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         # AWS, Kerberos, Google.
         "difference between the request time and the current",
         *("clock skew too great", "check that your computer's clock is set correctly"),
-        # Members of a cluster: etcd, Ceph, CockroachDB.
+        # Clustered systems: etcd, Ceph, CockroachDB.
         ("clock", r"\bclock (?:difference against peer|skew detected|synchronization error)\b"),
-        # A certificate that begins in the future: OpenSSL, GnuTLS, Node, Java, rustls, mbed TLS.
+        # A certificate that is not yet valid: OpenSSL, GnuTLS, Node, Java, rustls, mbed TLS.
         ("not yet valid", r"^(?!.*expired)(?!.*client ssl certificate verify).*\bcertificate\b"),
         ("not valid yet", r"^(?!.*client ssl certificate verify).*\b(?:certificate|release file)\b"),
         *("certificatenotyetvalid", "notvalidyet"),
@@ -191,7 +196,7 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("database is locked", "database table is locked", "sqlite_busy"),
         *("canceling statement due to lock timeout", "could not obtain lock on"),
         *("lock wait timeout exceeded", "ora-00054", "lock request time out period exceeded"),
-        # Files: apt and dpkg, Terraform, RocksDB and LevelDB, PostgreSQL's own.
+        # Lock files: apt and dpkg, Terraform, RocksDB and LevelDB, PostgreSQL.
         *("could not get lock", "unable to acquire the dpkg", "error acquiring the state lock"),
         ("resource temporarily unavailable", r"^.{0,80}\block\b"),
         ("lock file", r"\block file \S{1,100} already exists"),
@@ -200,7 +205,7 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         # Python, the JVM, .NET, Node, Go, C++ and Rust, Ruby, C libraries.
         ("memoryerror", r"(?<![a-z])(?:no)?memoryerror\b"),
         *("java.lang.outofmemoryerror", "system.outofmemoryexception", "heap out of memory"),
-        # What Linux ended, in its own words and in systemd's.
+        # The OOM killer, as reported by the kernel and by systemd.
         *("out of memory: killed process", "failed with result 'oom-kill'"),
         *("runtime: out of memory", "std::bad_alloc", "memory allocation of"),
         ("cannot allocate memory", r"\[errno 12\]|\benomem\b|: cannot allocate memory"),
@@ -209,18 +214,18 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         # PHP, Redis, RabbitMQ, ClickHouse, Elasticsearch.
         ("allowed memory size of", r"\bexhausted\b"),
         *("oom command not allowed", "memory resource limit alarm set", "circuit_breaking_exception"),
-        # SQL Server; PostgreSQL, whose table of locks has the size that it is given.
+        # SQL Server, and PostgreSQL's fixed-size lock table.
         *("insufficient system memory in resource pool", ("out of shared memory", r"(?:^|: )out of shared memory\b")),
         ("memory limit", r"db::exception: .{0,40}\bmemory limit .{0,40}exceeded"),
     ),
     "threads-used-up": (
-        # Python, Ruby, Go, C libraries; the JVM calls it memory.
+        # Python, Ruby, Go, C libraries. The JVM reports it as an out-of-memory error.
         *("can't start new thread", "can't create thread", "failed to create new os thread"),
         ("pthread_create", r"\bpthread_create\W.{0,60}resource temporarily unavailable"),
     ),
     "files-used-up": (
         ("too many open files", r"too many open files(?! in system)"),
-        # Node and Erlang have the error's short name.
+        # Node and Erlang log the error's symbolic name.
         *(("emfile", r"\bemfile\b"), "out of file descriptors"),
     ),
     "connections-used-up": (
@@ -229,7 +234,7 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         *("max number of clients reached", "too many open connections"),
         ("active connections", r"\balready (?:has )?more than \W{0,2} active connections\b"),
         *("ora-00018", "ora-00020", "no more connections allowed"),
-        # Pools say who waited in vain: Rails, Prisma, Knex, Tomcat, DBCP, .NET, psycopg, r2d2, sqlx, MongoDB.
+        # Pool timeouts: Rails, Prisma, Knex, Tomcat, DBCP, .NET, psycopg, r2d2, sqlx, MongoDB.
         ("connection", rf"^(?!.*\brefused\b).*{_IN_VAIN}"),
         # HikariCP, SQLAlchemy, Npgsql, Ecto, Sequelize.
         "to checkout a connection has timed out",  # c3p0
@@ -244,12 +249,12 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("response code", r"\bresponse code 5\d\d \("),
         ("clientresponseerror", r"\b5\d\d, message="),
         ("http error", r"\bhttp error 5\d\d: "),
-        # .NET, Spring; Go has no words of its own for it.
+        # .NET, Spring. Go has no standard message for this.
         ("does not indicate success", r"success: 5\d\d\b"),
         ("httpservererrorexception", ""),
         ("from", r"\b5\d\d [a-z ]{3,40} from (?:get|post|put|patch|delete|head) \S{0,8}://"),
         ("unexpected", rf"{_NOT_ANSWERED_HERE}.*\bunexpected (?:http )?(?:response )?status(?: code)?:? 5\d\d\b"),
-        # Whoever writes it himself: "billing API returned HTTP 503", "503 from https://…".
+        # Custom messages: "billing API returned HTTP 503", "503 from https://…".
         *(
             (verb, rf"{_NOT_ANSWERED_HERE}.*\b{_ANSWERED}(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}:? {_5XX}")
             for verb in ("answer", "return", "respond", "repl")
@@ -268,7 +273,7 @@ _OF_KERNEL = (
     r"|/dev/ptmx|\bopenpty\b"
 )
 _TO_CUSTOMERS = (
-    # Webhooks of a cluster's own are called, by the names of its services.
+    # Kubernetes' own webhooks, called by their service names, are not customer endpoints.
     (
         r"^(?!.*(?:\bcall(?:ing)? webhook|\bconversion webhook|\.svc\b)).*"
         r"(?:\bweb[ _-]?hooks?(?:\b|_)|\b(?:callback|postback|subscriber)(?:[ _-]?(?:url|uri|endpoint)\b| (?:to|for)\b)"
@@ -276,12 +281,12 @@ _TO_CUSTOMERS = (
     ),
     "",
 )
-"""What a service sends to addresses that its customers gave: what is wrong there is theirs to mend."""
+"""Matches calls to customer-supplied addresses, whose failures the customer has to fix."""
 RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
     "disk-full": (
-        # The kernel says ENOSPC and EDQUOT of whatever it keeps a limited number of (shm_open, semget, add_key,
-        # unshare, mount, inotify_add_watch: section 2 of its manual).
-        # System V's segments are counted (shmget(2)); POSIX' ones are files.
+        # The kernel returns ENOSPC and EDQUOT for many limited resources (shm_open, semget,
+        # add_key, unshare, mount, inotify_add_watch; see man section 2). System V segments have a
+        # count limit (shmget(2)), whereas POSIX segments are files.
         (r"\bshmget\b|\bcreate shared memory segment\b", "kernel-limit"),
         (
             r"\bshared[ _-]?memory\b|/dev/shm\b|\bshm(?:get|_open|em)\b|</torch_",
@@ -289,7 +294,8 @@ RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
         ),
         (r"\binodes?\b", "inodes-used-up"),
         (_OF_KERNEL, "kernel-limit"),
-        # Without watches most go on; a customer's mailbox is his.
+        # Most programs keep working without file watches, and a full mailbox is the customer's
+        # problem.
         (
             r"\binotify|\bfsnotify|\bwatch(?:er|ers|es)?\b|\bmailbox\b",
             "",
@@ -297,9 +303,9 @@ RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
     ),
     "certificate-expired": (
         _TO_CUSTOMERS,
-        # Whom a server turns away has to renew his own.
+        # A client's expired certificate is the client's problem.
         (r"\bhandshake error from\b(?!.*\bremote error\b)", ""),
-        # Go has one sentence for both, and says behind it which one it is.
+        # Go uses one message for both cases and appends which one applies.
         (r"\bis after\b", "certificate-expired"),
         (r"\bis before\b", "clock-wrong"),
         (r"\bor (?:is )?not yet valid", "certificate-out-of-time"),
@@ -314,17 +320,18 @@ RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
     "quota-used-up": ((r"\bper ?minute|\bretry in \d", ""),),
     "name-not-resolved": (
         _TO_CUSTOMERS,
-        # The name server does not answer: the name may be right.
+        # The name server is not responding, so the name itself may be correct.
         (r"\btemporary failure in name resolution|\beai_again\b|\bserver misbehaving\b", ""),
     ),
     "disk-broken": ((r"\bdev (?:fd|sr|loop)\d", ""),),
     "workers-used-up": ((r"\[(?:terminated|shutting down)\b", ""),),
     "memory-used-up": (
         (r"\bunable to create (?:new )?native thread", "threads-used-up"),
-        # PostgreSQL asks for what its settings say; Redis needs as much again for a copy, and a restart loses data.
+        # PostgreSQL requests the configured amount. Redis needs twice its memory to save, and a
+        # restart would lose data.
         (r"\bshared[ _-]?memory\b", "shared-memory-full"),
         (r"\bsave in background\b|\bbgsave\b|\bappend only file\b", "data-not-saved"),
     ),
     "files-used-up": ((r"\binotify|\bfsnotify|\bwatch(?:er)?", ""),),
 }
-"""What else a cause is by the rest of its line; empty: nothing that people need to know. The first that fits counts."""
+"""Rules that reclassify a cause by the rest of its line. The first match wins; "" discards it."""

@@ -1,9 +1,9 @@
-"""Collects one agent's own telemetry: a thin shell around the parsers and the window.
+"""Scraper that collects one agent's telemetry into its sliding window.
 
-Once a period, at the agent's own phase, everything is asked for at once over kept-alive
-connections, each question with a time-out, and what came of it goes into the window; so five
-agents see the same fleet at five different moments. A question without an answer is written down
-as one, never as silence. What services say of themselves changes rarely and is asked for rarely.
+Once per period, all endpoints are requested concurrently over keep-alive connections, each with a
+timeout. Each agent has its own phase, so five agents sample the fleet at five different times. A
+request without a response is recorded explicitly. The services' own metrics change slowly and are
+scraped less often.
 """
 
 import asyncio
@@ -31,18 +31,18 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import ServiceName
 
 TIMEOUT_SHARE = 0.8
-"""A question may take this share of the period, so that one round is over before the next."""
+"""Request timeout as a share of the period, so that a round ends before the next one starts."""
 UNHEARD_SHARE = 0.5
-"""Who waited for a processor for this share of a question's time cannot say that nobody answered."""
+"""If this process waited for CPU for this share of the timeout, the timeout is not trusted."""
 METRICS_EVERY = 5
-"""Rounds between two looks at a service's own page."""
+"""Number of rounds between two scrapes of a service's own metrics."""
 
 SCHEDULED = Path("/proc/self/schedstat")
-"""Of the first thread, which runs the loop: nanoseconds on a processor, and waiting for one."""
+"""Scheduler statistics of the main thread: nanoseconds running and waiting for a CPU."""
 
 
 def waited_ms() -> float:
-    """How long this process has been ready to run and had no processor; 0 where the system does not tell."""
+    """Return the total time that this process has waited for a CPU, or 0 if it is unavailable."""
     try:
         return int(SCHEDULED.read_text().split()[1]) / 1_000_000
     except (OSError, IndexError, ValueError):
@@ -50,9 +50,9 @@ def waited_ms() -> float:
 
 
 class Collector:
-    """Fills ``window`` from a running fleet until it is cancelled.
+    """Scrapes a running fleet into ``window`` until cancelled.
 
-    ``phase_ms`` is the agent's own place within the period. A collector serves one ``run``.
+    ``phase_ms`` is the agent's offset within the period. Call ``run`` only once per collector.
     """
 
     def __init__(
@@ -67,10 +67,10 @@ class Collector:
         waited_ms: Callable[[], float] = waited_ms,
         on_line: LineSink | None = None,
     ) -> None:
-        """Fill ``window``, and show ``on_seen`` everything too; ``waited_ms`` only ever grows."""
+        """Create the collector. ``on_seen`` also gets each observation; ``waited_ms`` never decreases."""
         self.rounds = 0
         self.lines_dropped = 0
-        """Lines of pages that could not be read."""
+        """Number of scraped metric lines that could not be parsed."""
         self._endpoints = endpoints
         self._window = window
         self._on_seen = on_seen
@@ -80,7 +80,7 @@ class Collector:
         self._period_ms = period_ms
         self._latency_ms = manifest.objective.latency_ms
         self._links = TextReader(LINK_METRICS)
-        # Endpoints are written by the fleet: what the manifest does not know is never asked.
+        # The fleet writes the endpoints, so ignore any service that is not in the manifest.
         known = [(n, e) for n, e in endpoints.services.items() if manifest.spec(n) is not None]
         window.unknown_dropped += len(endpoints.services) - len(known)
         self._services = dict(known)
@@ -91,13 +91,13 @@ class Collector:
 
     @property
     def log_lines_dropped(self) -> int:
-        """Log lines that were too long, unreadable, one template too many, or lost in between."""
+        """Number of log lines that were too long, unparsable, over the template limit, or lost."""
         return sum(tail.dropped for tail in self._tails.values()) + sum(
             counter.unreadable + counter.overflowed for counter in self._templates.values()
         )
 
     async def run(self) -> None:
-        """Collect, round after round, until cancelled."""
+        """Collect once per period until cancelled."""
         timeout = aiohttp.ClientTimeout(total=self._period_ms * TIMEOUT_SHARE / 1_000)
         async with aiohttp.ClientSession(
             timeout=timeout, connector=aiohttp.TCPConnector(limit=64), auto_decompress=False
@@ -107,13 +107,13 @@ class Collector:
                 await self.collect(session)
 
     def _until_next_s(self) -> float:
-        """Seconds to the next moment of our own phase; on the monotonic clock, which never jumps."""
+        """Return the seconds until this agent's next phase, on the monotonic clock."""
         now_ms = self._clock.monotonic_ns() / 1_000_000
-        # Half a millisecond more, lest a timer that fires early gives two rounds in one period.
+        # Add half a millisecond, so that an early timer cannot cause two rounds in one period.
         return (self._period_ms - (now_ms - self._phase_ms) % self._period_ms + 0.5) / 1_000
 
     async def collect(self, session: aiohttp.ClientSession) -> None:
-        """One round: ask everything at once, and write down what came of it."""
+        """Run one round: request all endpoints concurrently and record the results."""
         self._read_logs()
         round_number, self.rounds = self.rounds, self.rounds + 1
         before_ms = self._waited_ms()
@@ -134,7 +134,7 @@ class Collector:
         if self._on_seen is not None:
             self._on_seen(seen)
 
-    # --- one question each --------------------------------------------------------------------
+    # --- Individual requests ----------------------------------------------------------------------
 
     async def _ask_status(self, session: aiohttp.ClientSession) -> None:
         body = await _get(session, self._endpoints.status)
@@ -180,7 +180,7 @@ class Collector:
             self._see(HealthSeen(at_ms, name, answer, took_ms))
 
     def _read_logs(self) -> None:
-        """Logs lie on this machine's disk, cached: read at once, without a thread."""
+        """Read new log lines. The files are local and cached, so no thread is needed."""
         at_ms = self._clock.unix_ms()
         for name, tail in self._tails.items():
             counter = self._templates[name]
@@ -191,7 +191,7 @@ class Collector:
 
 
 async def _get(session: aiohttp.ClientSession, url: str) -> bytes | None:
-    """The body of a 200 answer of bearable size; None when there is none in time."""
+    """Return the body of a 200 response, or None on an error, a timeout or an oversized body."""
     try:
         async with session.get(url, allow_redirects=False) as response:
             if response.status != 200:

@@ -1,25 +1,25 @@
-"""What is known of a system beside its telemetry: what was changed, what paged, what limits it has."""
+"""Context for diagnosis other than telemetry: changes, pages and limits."""
 
 import msgspec
 
 
 class Change(msgspec.Struct, frozen=True):
-    """Something that somebody changed: a deployment, a setting, a flag or a commit."""
+    """A change to the system: a deployment, a setting, a flag or a commit."""
 
     at_s: float
     kind: str
-    """``deploy``, ``config``, ``flag``, ``commit`` or another word of the source's."""
+    """``deploy``, ``config``, ``flag``, ``commit``, or another type given by the source."""
     ref: str
-    """What the source calls it: a commit's hash, a flag's name, a release."""
+    """The source's identifier: a commit hash, a flag name or a release."""
     service: str = ""
-    """Empty where the source does not say whom it concerns."""
+    """The affected service, or empty if the source does not name one."""
     summary: str = ""
     files: tuple[str, ...] = ()
     diff: str = ""
 
 
 class Page(msgspec.Struct, frozen=True):
-    """An alert that went off outside of us, for which an answer is wanted."""
+    """An alert from an external system that is to be diagnosed."""
 
     at_s: float
     service: str
@@ -28,10 +28,10 @@ class Page(msgspec.Struct, frozen=True):
 
 
 class Limit(msgspec.Struct, frozen=True):
-    """A value of a metric that must not be passed."""
+    """A threshold that a metric must not cross."""
 
     service: str
     metric: str
     limit: float
     above: bool = True
-    """Whether it is above the limit, else below it, that the metric must not go."""
+    """True for an upper limit, False for a lower limit."""

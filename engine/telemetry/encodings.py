@@ -1,13 +1,13 @@
-"""Letters of a log file: which encoding its first bytes show, and its text as UTF-8 (pure).
+"""Detection of a log file's encoding, and conversion to UTF-8. No I/O.
 
-Windows programs write UTF-16 (SQL Server's errorlog, what PowerShell redirects), mostly with a
+Windows programs write UTF-16 (SQL Server's errorlog, PowerShell redirection), usually with a
 byte-order mark (Unicode Standard 23.8).
 """
 
 import codecs
 
 HEAD_BYTES = 4
-"""Of a file: enough to tell."""
+"""Number of bytes at the start of a file that are needed to detect its encoding."""
 UTF_8 = "utf-8"
 _MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32-le"),
@@ -19,14 +19,14 @@ _WIDTHS = {UTF_8: 1, "utf-16-le": 2, "utf-16-be": 2, "utf-32-le": 4, "utf-32-be"
 
 
 def encoding_of(head: bytes) -> str | None:
-    """The encoding of a file that begins with ``head``; None while that is too short to tell."""
+    """Return the encoding of a file that starts with ``head``, or None if more bytes are needed."""
     is_wide = head[:1] in {b"\xff", b"\xfe"} or 0 in head
     if len(head) < 2 or (is_wide and len(head) < HEAD_BYTES):
         return None
     for mark, encoding in _MARKS:
         if head.startswith(mark):
             return encoding
-    # Without a mark: every other byte of Latin letters and signs is 0.
+    # No byte-order mark: in UTF-16, every other byte of Latin text is 0.
     empty = [byte == 0 for byte in head]
     if empty == [False, True, False, True]:
         return "utf-16-le"
@@ -34,21 +34,21 @@ def encoding_of(head: bytes) -> str | None:
 
 
 class Letters:
-    """A file's text as UTF-8, chunk by chunk."""
+    """Converts a file's contents to UTF-8, chunk by chunk."""
 
     def __init__(self, encoding: str) -> None:
-        """Begin at the beginning of a letter."""
+        """Create a converter. Input must start at a character boundary."""
         self.width = _WIDTHS[encoding]
-        """Bytes of which a letter has a multiple; reading begins at one."""
+        """Size of a code unit in bytes. Read offsets must be a multiple of it."""
         self._encoding = encoding
         self.restart()
 
     def restart(self) -> None:
-        """Forget half a letter: what follows it was skipped."""
+        """Discard any partial character, after part of the file was skipped."""
         self._decoder = codecs.getincrementaldecoder(self._encoding)(errors="replace")
 
     def in_utf8(self, chunk: bytes) -> bytes:
-        """``chunk`` as UTF-8; half a letter at its end waits for the next one."""
+        """Convert ``chunk`` to UTF-8. A partial character at its end is kept for the next chunk."""
         return chunk if self._encoding == UTF_8 else self._decoder.decode(chunk).encode()
 
 

@@ -1,7 +1,8 @@
-"""What other systems' alerts say of each service: which fire, and which are over (pure).
+"""The firing and resolved external alerts of each service. No I/O.
 
-An alert's end may never be told. So one is over, too, when it was not said again for as long as its sender takes
-for that: as the settings say, or longer where alerts have shown it.
+A "resolved" notification may never arrive, so an alert also expires if it is not repeated within
+the sender's repeat interval. That interval comes from the settings, and grows if a longer one is
+observed.
 """
 
 from collections.abc import Iterable
@@ -13,44 +14,43 @@ from engine.telemetry.samples import AlertSeen
 __all__ = ["ALERTS_LAST_MS", "LATE_MS", "FiringAlerts"]
 
 ALERTS_LAST_MS = 4 * 3_600_000
-"""Alertmanager says again after four hours that an alert fires, unless it is told otherwise."""
+"""Alertmanager's default repeat interval for firing alerts."""
 LATE_MS = 600_000
-"""By how much they may come later: Alertmanager repeats with the next round of a group only."""
+"""Grace period for a repeat, because Alertmanager only repeats at a group's next interval."""
 MOST_LAST_MS = 120 * 3_600_000
-"""After this Alertmanager has forgotten what it said, and says it again whatever it was told."""
+"""Maximum repeat interval. After this Alertmanager forgets a notification and resends it anyway."""
 MAX_ENDED = 256
 MAX_ALERTS = 32
-"""Different alerts about one service that may fire at once."""
+"""Maximum number of alerts that can be firing for one service."""
 
 Key = tuple[str, str]
-"""Service and fingerprint."""
+"""A (service, fingerprint) pair."""
 
 
 class FiringAlerts:
-    """The alerts about a fleet's services."""
+    """Tracks the external alerts of a fleet's services."""
 
     def __init__(self, services: Iterable[str]) -> None:
-        """Begin with none."""
         self.last_ms = ALERTS_LAST_MS
-        """After how long one that is not said again has ended."""
+        """The repeat interval. An alert that is not repeated within it expires."""
         self._firing: dict[str, dict[str, AlertSeen]] = {name: {} for name in services}
-        """By service, what fires now, by fingerprint."""
+        """The firing alerts, by service and fingerprint."""
         self._heard: dict[Key, int] = {}
-        """When one was last said to fire."""
+        """When each alert was last reported as firing."""
         self._ended: dict[Key, tuple[int, int]] = {}
-        """Since when those fired that have ended, and when that was last said; the newest last."""
+        """Start time and last report time of each ended alert, oldest first."""
 
     def follow(self, services: Iterable[str]) -> None:
-        """Keep those of ``services`` from now on."""
+        """Track ``services`` from now on, and drop the alerts of other services."""
         self._firing = {name: self._firing.get(name) or {} for name in services}
 
     def has_place_for(self, seen: AlertSeen) -> bool:
-        """Whether its service is known, and has no flood of others."""
+        """Check whether the alert's service is known and is below ``MAX_ALERTS``."""
         firing = self._firing.get(seen.service)
         return firing is not None and not (seen.firing and len(firing) >= MAX_ALERTS)
 
     def add(self, seen: AlertSeen) -> bool:
-        """Take in what is said of one; whether it was news."""
+        """Record an alert notification. Return False if it is older than the known state."""
         firing, key = self._firing[seen.service], (seen.service, seen.fingerprint)
         known = firing.get(seen.fingerprint)
         if known is not None and seen.at_ms < known.at_ms:
@@ -63,7 +63,7 @@ class FiringAlerts:
             since_ms, heard_ms = known.at_ms, self._heard[key]
         self._heard[key] = seen.heard_ms or seen.at_ms
         if since_ms == seen.at_ms:
-            # It has fired all the time, so that is how long its sender takes to say so again.
+            # The same alert is still firing, so this gap is the sender's repeat interval.
             self.last_ms = max(self.last_ms, min(self._heard[key] - heard_ms, MOST_LAST_MS))
         firing[seen.fingerprint] = _as_known(known, seen)
         return True
@@ -77,22 +77,22 @@ class FiringAlerts:
             del self._ended[next(iter(self._ended))]
 
     def forget(self, now_ms: int) -> None:
-        """End those that have not been said again for as long as that takes."""
+        """Expire the alerts that were not repeated within the repeat interval."""
         for key, at_ms in list(self._heard.items()):
             if now_ms - at_ms > self.last_ms + LATE_MS:
                 self._end(key)
 
     def about(self, service: str) -> list[AlertSeen]:
-        """What fires about ``service`` now, each as it began, oldest first."""
+        """Return the firing alerts of ``service``, each as first reported, oldest first."""
         return sorted(self._firing.get(service, {}).values(), key=lambda seen: seen.at_ms)
 
     def ended(self, service: str) -> list[str]:
-        """Fingerprints of those about ``service`` that are known to have ended, the newest last."""
+        """Return the fingerprints of the ended alerts of ``service``, oldest first."""
         return [fingerprint for name, fingerprint in self._ended if name == service]
 
 
 def _as_known(known: AlertSeen | None, seen: AlertSeen) -> AlertSeen:
-    """An alert as it began; what comes to this agent itself counts for more than a copy."""
+    """Return the alert as first reported, marked as relayed only if it never arrived directly."""
     if known is None:
         return seen
     return msgspec.structs.replace(known, relayed=known.relayed and seen.relayed)

@@ -1,4 +1,4 @@
-"""The logs that one process follows, read to records, and what became of every line (a shell)."""
+"""Polling and parsing of the logs that one process follows, with counts of dropped lines."""
 
 from collections.abc import Iterator, Sequence
 from typing import Protocol
@@ -16,39 +16,39 @@ __all__ = ["FollowedLog", "FollowedLogs", "Lines"]
 
 
 class Lines(Protocol):
-    """Where lines of a log come from: a file, or a command that follows one."""
+    """A source of log lines: a file, or a command that follows a log."""
 
     @property
     def trouble(self) -> str:
-        """Why nothing can be read now; empty while it can."""
+        """Why the log cannot currently be read, or an empty string."""
         ...
 
     @property
     def lost(self) -> int:
-        """Lines that were too long or too many."""
+        """Number of lines dropped because they were too long or arrived too fast."""
         ...
 
     def poll(self) -> list[bytes]:
-        """The whole lines since the last look."""
+        """Return the complete lines written since the last poll."""
         ...
 
 
 class FollowedLog(msgspec.Struct, frozen=True):
-    """One log, of one service or of several."""
+    """A log to follow, written by one or more services."""
 
     name: str
-    """As its owner knows it: a path, a unit, a container."""
+    """The log's name as the user knows it: a path, a unit or a container."""
     service: str
     format: Format
     lines: Lines
     level: str = ""
-    """Its owner's pattern for the level."""
+    """The user's regular expression for the level, if any."""
     writers: tuple[str, ...] = ()
-    """The services that write it, where others may write it too; empty where it can be of ``service`` alone."""
+    """The services that write to a shared log. Empty if only ``service`` writes to it."""
 
 
 class _Followed:
-    """One of them, read line after line."""
+    """The parser state of one followed log."""
 
     def __init__(self, log: FollowedLog, source: Source) -> None:
         self.log = log
@@ -60,7 +60,7 @@ class _Followed:
         self._reader = LogReader(log.format, log.service, log.level, writers)
 
     def read(self, now_s: float) -> tuple[list[LogRecord], int]:
-        """The records since the last look, and how many lines were none."""
+        """Return the new records and the number of lines that could not be parsed."""
         records, unread = [], 0
         for line in self._parts.whole(self.log.lines.poll()):
             record = self._reader.read(line, now_s)
@@ -69,27 +69,27 @@ class _Followed:
                 if self._reader.is_unclear:
                     self._forms.unclear(record.body, line)
             elif self._reader.is_of_others:
-                self.source.left_out += 1  # As it should be: nothing is lost.
+                self.source.left_out += 1  # Skipped on purpose; not a loss.
             elif line.strip() and not self._reader.is_head:
                 unread += 1
                 self._forms.left_out(line)
         return records, unread
 
     def tell(self) -> None:
-        """Say what was understood least."""
+        """Report the least understood line format to the source's status."""
         self.source.unread, self.source.setting = self._forms.worst()
 
 
 class FollowedLogs:
-    """All of them, looked at one after another."""
+    """Polls all followed logs in sequence."""
 
     def __init__(self, logs: Sequence[FollowedLog], register: SourceRegister) -> None:
-        """``register`` is told of every line, and why a log cannot be read."""
+        """Follow ``logs``, recording line counts and read errors in ``register``."""
         hint = "no line since we look"
         self._logs = [_Followed(it, register.new(f"log {it.name}", hint=hint)) for it in logs]
 
     def poll(self, now_ms: int) -> Iterator[Batch]:
-        """What each log has grown by."""
+        """Yield a batch of new records for each log that has any."""
         for followed in self._logs:
             log, source = followed.log, followed.source
             records, unread = followed.read(now_ms / 1_000)

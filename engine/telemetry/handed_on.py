@@ -1,7 +1,8 @@
-"""Whose the words are that a proxy writes into its own log: those of the program behind it (pure).
+"""Attribution of upstream error output in a proxy's log to the upstream service. No I/O.
 
-nginx puts all that such a program printed between two quotes, line after line. A stack trace that stayed with
-the proxy would have both of them cry out, and diagnosis could not tell whose trouble it is.
+nginx logs an upstream's stderr between quotes, over several lines. If such a stack trace counted
+for the proxy, both services would show an error-log spike and diagnosis could not tell which one
+failed.
 """
 
 from collections.abc import Mapping
@@ -13,20 +14,20 @@ __all__ = ["HandedOn"]
 
 OPENS, CLOSES = ' sent in stderr: "', '" while '
 MOST_CHARACTERS = 2_048
-"""Of one message of nginx's, which it cuts there: then no quote closes it."""
+"""nginx truncates a message at this length, without a closing quote."""
 
 
 class HandedOn:
-    """Follows the logs of proxies, each in its order."""
+    """Tracks quoted upstream output in proxy logs. Each log's lines must be passed in order."""
 
     def __init__(self, behind: Mapping[str, ServiceName]) -> None:
-        """``behind`` has, by proxy, the only service that it asks."""
+        """Create a tracker. ``behind`` maps each proxy to its only upstream service."""
         self._behind = behind
         self._left: dict[str, int] = {}
-        """By proxy, how much of an open quote may still come."""
+        """For each proxy, the number of characters that may still follow in an open quote."""
 
     def speaker(self, service: ServiceName, line: str) -> ServiceName:
-        """Who says the next ``line`` in the log of ``service``."""
+        """Return the service that wrote the next ``line`` of the log of ``service``."""
         behind = self._behind.get(service)
         if behind is None:
             return service

@@ -6,7 +6,7 @@ import re
 import msgspec
 
 MAX_BODY_BYTES = 64 << 10
-"""A health report with many components has a few kilobytes."""
+"""Maximum body size to read. A health report with many components has a few kilobytes."""
 _DOWN = frozenset(
     {
         *("down", "outofservice", "unhealthy", "fail", "failed", "failing", "failure", "error"),
@@ -14,14 +14,20 @@ _DOWN = frozenset(
         *("serviceunavailable", "critical", "red", "false"),
     }
 )
-"""In lower case, without separators. "Degraded", "warn" and "yellow" mean that the service works."""
+"""Values that mean "down", in lower case without separators.
+
+"Degraded", "warn" and "yellow" mean that the service still works.
+"""
 _FLAGS = ("healthy", "ishealthy", "ok")
 _VERDICTS = ("status", "health", "healthstatus", "overallstatus", "outcome", "state", "success")
-"""Top-level fields, of which the first that is present counts. A failed component does not always fail the service."""
+"""Top-level fields with the overall status. The first one present is used.
+
+Components are ignored, because a failed component does not always fail the service.
+"""
 
 
 def may_report_health(content_type: str) -> bool:
-    """Check whether a body of this media type is worth reading on a page for visitors."""
+    """Check whether a user-facing page with this media type could be a health report."""
     return content_type.endswith("json") or content_type == "text/plain"
 
 

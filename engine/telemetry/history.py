@@ -1,8 +1,8 @@
-"""What is kept of a system's telemetry for diagnosis: bounded rings of everything it says (pure).
+"""Bounded in-memory history of a system's telemetry, for diagnosis. No I/O.
 
-Metrics are kept as they come, spans and log lines as counts by time (``engine.telemetry.bins``).
-No raw text is kept: of a log line its template's number, of a span its times. Lines are mined and
-spans joined here, once: a detector reads along (``Reader``).
+Metrics are stored as samples, and spans and log lines as counts per time bin
+(``engine.telemetry.bins``). No raw text is stored, only template IDs and span durations. Template
+mining and span joining happen once, here; a detector subscribes to the results (``Reader``).
 """
 
 from array import array
@@ -21,27 +21,27 @@ from engine.telemetry.templates import TemplateMiner
 from engine.telemetry.traces import TraceBook
 
 MAX_SAMPLES = 2_048
-"""Kept of one series, newest last; twice as many stand in memory before the older half goes."""
+"""Maximum number of samples kept per series. Trimming happens when there are twice as many."""
 LEAST_SAMPLES = 128
-"""However many series there are: half an hour, where metrics come every 15 s."""
+"""Minimum number of samples kept per series: half an hour at 15 s intervals."""
 MAX_SERIES = 50_000
 MAX_LOG_KEYS = 20_000
-"""Pairs of service and template that are counted."""
+"""Maximum number of (service, template) pairs that are counted."""
 
 
 class Series:
-    """One metric of one service."""
+    """The samples of one metric of one service."""
 
     __slots__ = ("is_counter", "times_s", "values")
 
     def __init__(self, *, is_counter: bool = False) -> None:
         self.is_counter = is_counter
-        """Whether its source said that it only rises."""
+        """Whether the source declared the metric as a counter."""
         self.times_s = array("d")
         self.values = array("d")
 
     def add(self, at_s: float, value: float, most: int = MAX_SAMPLES) -> None:
-        """Append one sample; the oldest go when there are twice as many as may stay."""
+        """Append a sample. At twice ``most`` samples, drop the older half."""
         self.times_s.append(at_s)
         self.values.append(value)
         if len(self.values) >= 2 * most:
@@ -50,7 +50,7 @@ class Series:
 
 
 class LogKey(NamedTuple):
-    """Lines of one kind in one service's log."""
+    """Identifies the log lines of one service that share a template and a severity."""
 
     service: str
     template: int
@@ -59,7 +59,7 @@ class LogKey(NamedTuple):
 
 
 def key_of(miner: TemplateMiner, line: LogSeen | LogRecord) -> tuple[float, LogKey]:
-    """When a line came, and its kind. A record is one that no entrance has masked: it is typed here."""
+    """Return a log line's time and key. A ``LogRecord`` is not yet masked, so it is masked here."""
     if isinstance(line, LogSeen):
         at_s, level, template = line.at_ms / 1_000, line.level, miner.number_of_typed(line.template)
     else:
@@ -69,16 +69,16 @@ def key_of(miner: TemplateMiner, line: LogSeen | LogRecord) -> tuple[float, LogK
 
 
 class Reader(NamedTuple):
-    """Who is told all that a history takes in, as that has read it."""
+    """Callbacks that receive everything that a ``History`` ingests, after parsing."""
 
     sample: Callable[[Point], None]
     lines: Callable[[float, LogKey, int], None]
-    """When, of which kind, and how many."""
+    """Called with the time, the key and the count of log lines."""
     spans: Heard
 
 
 class History:
-    """Everything that was seen of one system, as far back as is kept."""
+    """The recent metrics, log counts and trace statistics of one system."""
 
     def __init__(
         self,
@@ -87,38 +87,38 @@ class History:
         changes: Sequence[Change] = (),
         most_in_all: int | None = None,
     ) -> None:
-        """``most_in_all`` bounds the samples of all series together; without it each keeps its most."""
+        """Create an empty history. ``most_in_all`` optionally limits the samples of all series together."""
         self._most_in_all = most_in_all
         self.services = tuple(services)
         self.known_calls = tuple(calls)
-        """(caller, callee) as a manifest says it; empty where nobody does."""
+        """The (caller, callee) pairs from the manifest, if any."""
         self.changes = tuple(changes)
         self.series: dict[tuple[str, str], Series] = {}
-        """By service and metric."""
+        """All metric series, by service and metric."""
         self.queues: dict[str, dict[str, Series]] = {}
-        """Those that are lengths of queues, by service and metric."""
+        """The series that measure queue lengths, by service and metric."""
         self.logs: dict[LogKey, Binned] = {}
         self.traces = TraceBook()
         self.templates = TemplateMiner()
         self.dropped = 0
-        """Points of series, and lines of kinds, beyond the most that are kept."""
+        """Number of points and log lines dropped because of the series and template limits."""
         self.logs_from_s: float | None = None
         self.spans_from_s: float | None = None
         self.reader: Reader | None = None
 
     def tell(self, reader: Reader | None) -> None:
-        """Have ``reader`` read along from now on, in place of whoever did."""
+        """Set the subscriber, replacing any previous one."""
         self.reader = reader
         self.traces.join.heard[1:] = [reader.spans] if reader is not None else []
 
     @property
     def series_count(self) -> int:
-        """How many metrics are kept, over all services."""
+        """Number of series stored for all services."""
         return len(self.series)
 
     @property
     def step_s(self) -> float:
-        """How often metrics come: the usual distance of two samples of the longest series."""
+        """The sampling interval: the median gap between recent samples of the longest series."""
         longest = max(self.series.values(), key=lambda series: len(series.times_s), default=None)
         if longest is None or len(longest.times_s) < 2:
             return BIN_S
@@ -127,7 +127,7 @@ class History:
         return max(gaps[len(gaps) // 2], 1e-3)
 
     def add(self, record: Point | LogSeen | LogRecord | Span, times: int = 1) -> None:
-        """Take one record in, or a log line that came so many times, or drop and count it."""
+        """Add one record, or count it as dropped at a limit. ``times`` is a log line's repeat count."""
         if isinstance(record, Point):
             self._add_point(record)
             if self.reader is not None:

@@ -1,11 +1,12 @@
-"""Spans joined to their parents as they end, and what each says of its place (pure).
+"""Joining of spans to their parents, and calculation of each span's self time. No I/O.
 
-A span is known when it ended, so a child comes before its parent: children wait for it, in a
-bounded room. Once both are known, a span's time is split: what its children took, and what is its
-own. Own time of a span that called another service is time on the way (the network, the other's
-queue, or the caller's own slowness: a *gap*); of any other span it is *work*. A span whose parent
-belongs to another service entered its own: what such an entry calls, all the way down inside its
-service, is what is expected of the next entry of its kind.
+Spans arrive when they end, so children arrive first and wait in a bounded buffer. A span's self
+time is its duration minus that of its children. For a span that called another service, this is
+transit time (a *gap*: the network, the callee's queue or the caller's own delay); otherwise it is
+*work*.
+
+A span whose parent is in another service is an *entry*. The services that an entry calls, directly
+or through spans of its own service, are expected of later entries to the same operation.
 """
 
 from collections import OrderedDict, deque
@@ -15,49 +16,49 @@ from typing import NamedTuple, Protocol
 from engine.telemetry.records import Span
 
 GRACE_S = 5.0
-"""How long a span is kept after its end: clocks, rounding and exporters let children come late."""
+"""How long a span is kept after its end, because clock skew and exporters can delay children."""
 MAX_WAITING = 100_000
-"""Spans that are kept so at a time, and parents that are awaited."""
+"""Maximum number of buffered spans, and of parents being waited for."""
 MAX_DEPTH = 100
-"""Generations of a trace that are counted in order; deeper ones as they come."""
+"""Maximum trace depth that is processed children first. Deeper spans are processed as they come."""
 MAX_CHILDREN = 256
-"""Children of one span that are looked at; a span with more is a batch."""
+"""Maximum number of children processed per span. A span with more is a batch operation."""
 
 
 class Operation(NamedTuple):
-    """A kind of work of one service."""
+    """A named operation of one service."""
 
     service: str
     name: str
 
 
 class Edge(NamedTuple):
-    """A call of one service by another."""
+    """A caller and callee pair in the call graph."""
 
     caller: str
     callee: str
 
 
 class Heard(Protocol):
-    """What is told of every span once its children are known."""
+    """Receives each span once its children are known."""
 
     def tell_way(self, edge: Edge, span: Span, own_ms: float, *, failed: bool) -> None:
-        """``span`` called over ``edge`` and spent ``own_ms`` on the way."""
+        """Record that ``span`` made a call over ``edge`` and spent ``own_ms`` in transit."""
         ...
 
     def tell_work(
         self, operation: Operation, span: Span, own_ms: float | None, *, failed: bool
     ) -> None:
-        """``span`` was work, of its own unless it called others (None); failed by itself or not."""
+        """Record a span's self time (None if it called other services) and whether it failed itself."""
         ...
 
     def tell_entry(self, operation: Operation, span: Span, called: Sequence[str]) -> None:
-        """``span`` entered its service from outside, which then called these."""
+        """Record that ``span`` is an incoming request that led to calls to the services ``called``."""
         ...
 
 
 class _Kept:
-    """A span while its relatives are awaited."""
+    """A span that is waiting for its parent or children."""
 
     __slots__ = ("calls", "end_s", "settled", "span")
 
@@ -66,23 +67,23 @@ class _Kept:
         self.end_s = span.end_s
         self.settled = False
         self.calls: list[str] = []
-        """Services called by it, or by spans of its own service below it."""
+        """The services called by this span or by its descendants in the same service."""
 
 
 class SpanJoin:
-    """Takes spans in the order of their ends, and tells ``heard`` what each says."""
+    """Joins spans, which must be added in order of end time, and reports them to ``heard``."""
 
     def __init__(self, heard: Heard) -> None:
         self.heard = [heard]
-        """All who are told."""
+        """The listeners."""
         self.dropped = 0
-        """Children whose parent never came, or who were too many."""
+        """Number of child spans dropped because the parent never arrived or had too many children."""
         self._waiting: OrderedDict[tuple[str, str], list[_Kept]] = OrderedDict()
         self._ended: deque[_Kept] = deque()
         self._newest_s = float("-inf")
 
     def add(self, span: Span) -> None:
-        """Take one ended span in; it is told once its children have had time to come."""
+        """Add a finished span. It is reported after the grace period for its children."""
         kept = _Kept(span)
         self._newest_s = max(self._newest_s, kept.end_s)
         self._ended.append(kept)
@@ -93,7 +94,7 @@ class SpanJoin:
             self._settle(self._ended.popleft(), 0)
 
     def _settle(self, kept: _Kept, depth: int) -> None:
-        """Tell a span, its children first."""
+        """Report a span to the listeners, after its children."""
         if kept.settled:
             return
         kept.settled = True

@@ -1,7 +1,7 @@
-"""Who keeps its callers waiting, by its own habit (pure).
+"""Detection of an unusual number of connections waiting for a service's response. No I/O.
 
-Some connections always wait: a worker for its next job, a browser for news. So what waits now is held against
-what usually does.
+Some connections always wait, such as a worker polling for jobs or a browser's long poll. The
+current count is therefore compared with a baseline.
 """
 
 from collections import deque
@@ -11,25 +11,25 @@ __all__ = ["KeptWaiting"]
 
 PART_MS = 10_000
 MOST_PARTS = 90
-"""A quarter of an hour: what has lasted for less than half of that is news."""
+"""Length of the baseline: 15 minutes. A condition that has lasted less than half of it is unusual."""
 LEAST_PARTS = 6
-"""Before that nothing is usual: whoever begins to look in the middle of trouble must not get used to it."""
+"""With fewer intervals the baseline is 0, so that starting during an outage does not hide it."""
 TIMES = 2
-"""As many as usual, and more."""
+"""The count is unusual if it exceeds this multiple of the baseline."""
 
 
 class KeptWaiting:
-    """How many connections to one service wait for its answer, told again and again."""
+    """Tracks how many connections are waiting for one service's response."""
 
     def __init__(self) -> None:
         self._parts: deque[int] = deque(maxlen=MOST_PARTS)
-        """The most in each part of the past that is over."""
+        """The maximum count in each completed interval."""
         self._place = 0
         self._most = 0
         self._newest = 0
 
     def tell(self, at_ms: int, count: int) -> None:
-        """So many wait at ``at_ms``."""
+        """Record that ``count`` connections were waiting at ``at_ms``."""
         place = at_ms // PART_MS
         if place != self._place:
             if self._place:
@@ -39,6 +39,6 @@ class KeptWaiting:
 
     @property
     def is_unusual(self) -> bool:
-        """Whether clearly more wait now than usual."""
+        """Whether clearly more connections are waiting than usual."""
         usual = median(self._parts) if len(self._parts) >= LEAST_PARTS else 0
         return self._newest > TIMES * usual

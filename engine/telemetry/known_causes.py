@@ -1,13 +1,12 @@
-"""Known causes of trouble, told by the words that software logs of them (pure).
+"""Recognition of known failure causes from log messages. No I/O.
 
-Most are for people alone: no restart frees a disk, renews a certificate or repairs somebody else's
-service. Some a restart does mend (``Cause.restart_mends``), and only the log tells of them.
-What is said here holds for warnings and worse: the caller passes no other lines, since at lower
-levels the same words stand in settings, plans and reports.
+Most causes need a person: a restart does not free a disk, renew a certificate or fix a third
+party's service. A few are fixed by a restart (``Cause.restart_mends``) but are visible only in the
+log. Callers pass only warnings and errors, because at lower levels the same words appear in
+settings, plans and reports.
 
-What stands in quotes may be a user's and counts only behind a name with which software states an error
-(``reason: "…"``). One sentence may mean several things: then the rest of the line decides, and where it
-does not, the remedy is one that is right for all of them.
+Quoted text may be user input, so it counts only after an error field name (``reason: "…"``). If a
+message is ambiguous, the rest of the line decides; otherwise the remedy covers all its meanings.
 """
 
 import re
@@ -20,32 +19,32 @@ import msgspec
 from engine.telemetry.cause_signs import RATHER, SIGNS
 
 MAX_CHARACTERS = 4_096
-"""Of a line that are looked at."""
+"""Maximum number of characters examined per line."""
 MAX_HOST = 253
-"""Characters of a host's name (RFC 1035)."""
+"""Maximum length of a host name (RFC 1035)."""
 
 
 class Cause(msgspec.Struct, frozen=True):
-    """What is wrong and what people have to do."""
+    """A known failure cause and its remedy."""
 
     name: str
-    """What is wrong, in a few words."""
+    """Short description of the problem."""
     remedy: str
-    """What mends it: one imperative sentence without its full stop."""
+    """The fix, as one imperative sentence without a final full stop."""
     may_come_with_release: bool = False
-    """Whether a release can bring it, by its settings: then rolling that release back mends it."""
+    """Whether a release's settings can cause it, in which case a rollback fixes it."""
     may_pass: bool = False
-    """Whether it often passes by itself: said once it means nothing."""
+    """Whether it is often transient, so that a single occurrence is ignored."""
     restart_mends: bool = False
-    """Whether a restart mends it, at least for some time; then it is not left to people."""
+    """Whether a restart fixes it, at least temporarily, so that it need not be escalated."""
 
 
 class Sign(NamedTuple):
-    """What told a cause."""
+    """A known cause and the log text that matched it."""
 
     cause: str
     words: str
-    """From the table below, in small letters: they find the place in the line again."""
+    """The lower-case substring that matched, used to locate the match in the line."""
 
 
 CAUSES: Mapping[str, Cause] = {
@@ -160,7 +159,7 @@ CAUSES: Mapping[str, Cause] = {
         "a service that it calls answers with errors", "tell whoever runs the called service"
     ),
 }
-"""By id. Where a line tells several, the first one here counts."""
+"""The known causes by ID. If a line matches several, the first in this table wins."""
 
 
 def _compiled() -> tuple[tuple[Sign, re.Pattern[str] | None], ...]:
@@ -181,19 +180,19 @@ _PLAIN_ROWS = tuple(row for row in _ROWS if row[0].words.isascii())
 _QUOTED = re.compile(r"""(?<!\\)"(?:[^"\\]++|\\.)*+"|(?<![\w\\])'(?:[^'\\]++|\\.)*+'""", re.DOTALL)
 _ESCAPED = re.compile(r"""\\(["'\\])""")
 _STATES_ERROR = re.compile(
-    # error="…", "reason": "…", Errcode: 28 "…", OSError(28, '…'), Os { kind: …, message: "…" }; Elasticsearch's
-    # TransportError(429, 'name', '…'); and what somebody else said who failed.
+    # error="…", "reason": "…", Errcode: 28 "…", OSError(28, '…'), Os { kind: …, message: "…" },
+    # Elasticsearch's TransportError(429, 'name', '…'), and quoted errors of other programs.
     r"(?<![a-z])(?:err(?:or|no|msg|code)?(?:[_.]\w{1,20})?|reason|cause|code|type|msg|exception)"
     r"[\"']?\s{0,2}(?:=>|[:=])\s{0,2}(?:\d{1,5} )?\\?$|(?:error|exception)\(\d{1,5}, (?:'\w{1,40}', )?$|kind: \w{1,20}, message: $"
     r"|\b(?:sent in stderr:|message from server:|failed with result) $"
 )
 _BEFORE = 64
-"""Characters before a quotation in which the name of an error stands."""
+"""Number of characters before a quotation that are searched for an error field name."""
 _OVER = re.compile(
     # A retry that succeeded.
     r"\b(?:retry|retried|retries|attempts?)\b.{0,60}\b(?:succeeded|successful|worked)\b"
     r"|\bsucceeded (?:after|on|at)\b|\brecovered\b"
-    # An all-clear names what has ended.
+    # An all-clear message mentions the problem that has ended.
     r"|\bno longer (?:full|locked|exhausted|exceeded|low|over|above|read-only|expired|used up|blocked)\b"
     r"|\b(?:alarm|alert|problem|incident)s?(?: (?!not )\S{1,40}){0,8} (?:cleared|resolved|ended)\b"
     r"|\[(?:resolved|cleared)\]|^(?:resolved|cleared|ok)\b[: ]|\bback to normal\b"
@@ -203,15 +202,15 @@ _SUPPOSED = re.compile(
     r"\b(?:if|when|whenever|whether|unless|until|in case|avoid|prevent|simulat\w{1,4}|retry on|no errors?|enabled|configured"
     r"|deleted|removed|renewed|replaced)\b"
 )
-"""Begins what may happen and has not, or what is over."""
+"""Words that introduce a hypothetical or past problem."""
 
 
 @lru_cache(maxsize=4_096)
 def is_told_in(typed_line: str) -> bool:
-    """Whether a line says what is wrong though it has no level: as Go's standard logger, and SQL Server's log.
+    """Check whether a line without a level, as from Go's logger or SQL Server, names a known cause.
 
-    Its variable parts are typed, so that lines of one form are looked at once. A bad status is none of its
-    own: a line about a request has one, whoever answered.
+    The line's variable parts must be masked, so that the cache works per template. An HTTP error
+    status does not count, because any request log line can contain one.
     """
     sign = sign_in(typed_line)
     if sign is None or sign.cause == "dependency-fails":
@@ -221,16 +220,16 @@ def is_told_in(typed_line: str) -> bool:
 
 
 def cause_in(text: str) -> str:
-    """The id, in ``CAUSES``, of what ``text`` tells that only people can mend; else empty.
+    """Return the ID in ``CAUSES`` of the cause that ``text`` reports, or an empty string.
 
-    ``text`` is what a logger was told at the level of a warning or worse, unmasked.
+    ``text`` is an unmasked log message of level warning or higher.
     """
     sign = sign_in(text)
     return sign.cause if sign is not None else ""
 
 
 def sign_in(text: str) -> Sign | None:
-    """The first sign of a cause in ``text``, with the words by which it is found again."""
+    """Return the first known cause in ``text`` with the substring that matched, or None."""
     lowered = text[:MAX_CHARACTERS].lower()
     rows = _PLAIN_ROWS if lowered.isascii() else _ROWS
     candidates = [row for row in rows if row[0].words in lowered]
@@ -247,21 +246,21 @@ def sign_in(text: str) -> Sign | None:
 
 
 def _rather(cause: str, line: str) -> str:
-    """What ``cause`` is by the whole of its ``line``: quoted paths and names tell what was attempted."""
+    """Reclassify ``cause`` using the whole line, including quoted paths and names."""
     return next((it for pattern, it in _RATHER.get(cause, ()) if pattern.search(line)), cause)
 
 
 def _stated(quotation: re.Match[str]) -> str:
-    """A quotation's own words where an error is stated in it; else its quotes alone."""
+    """Return a quotation's text if it follows an error field name, or else only its quotes."""
     start, quote = quotation.start(), quotation[0][0]
     if _STATES_ERROR.search(quotation.string, max(0, start - _BEFORE), start) is None:
         return quote * 2
-    # What was quoted in here was escaped: each level takes twice the room, so there are few.
+    # Nested quotes are escaped, and each level doubles the escapes, so recursion is shallow.
     inner = _ESCAPED.sub(r"\1", quotation[0][1:-1])
     return quote + _QUOTED.sub(_stated, inner) + quote
 
 
-# --- whom a line blames ---------------------------------------------------------------------------
+# --- The dependency that a line blames ------------------------------------------------------------
 
 _HOST = r"[\"'`]?(?P<host>\[[0-9a-fA-F:.]{2,45}\]|[\w][\w.-]{0,252})"
 _NAMED = tuple(
@@ -280,10 +279,9 @@ _NAMED = tuple(
 
 @lru_cache(maxsize=512)
 def dependency_in(text: str) -> str:
-    """The host or name, in small letters, that ``text`` blames; empty where it states none.
+    """Return the lower-case host or name that ``text`` blames, or an empty string.
 
-    It is what a line claims: good for a comparison with the names of the fleet, and for nothing
-    else, since a user may have written it.
+    A user may have written this text, so use the result only to compare with the fleet's service names.
     """
     text = text[:MAX_CHARACTERS]
     found = next((match for named in _NAMED if (match := named.search(text)) is not None), None)

@@ -1,16 +1,16 @@
-"""How bad a log line is by its logger's own word or number, and where in a line that stands (pure).
+"""Recognition of log levels, as words or numbers, and of their position in a line. No I/O.
 
-One table for all loggers. Its words are those of
+One table covers all loggers. Its words come from:
 
-- syslog (RFC 5424, 6.2.1) with the abbreviations of ``syslog.h``, which PSR-3, nginx, Apache, HAProxy and
-  systemd use;
-- OpenTelemetry's "Logs Data Model" and what its appendix maps to that: log4j, zap, .NET, java.util.logging,
-  Windows' events;
-- PHP (``php_error_cb`` in ``main/main.c``), MySQL, ClickHouse, logrus, geth, supervisord;
-- the translations of PostgreSQL's severities, by the message catalogues of release 15, and of
-  java.util.logging's levels, by the JDK's resource bundles, in every language that either has.
+- syslog (RFC 5424, 6.2.1) with the abbreviations of ``syslog.h``, which PSR-3, nginx, Apache,
+  HAProxy and systemd use;
+- OpenTelemetry's "Logs Data Model" and the loggers in its appendix: log4j, zap, .NET,
+  java.util.logging and Windows events;
+- PHP (``php_error_cb`` in ``main/main.c``), MySQL, ClickHouse, logrus, geth and supervisord;
+- all translations of PostgreSQL's severities (message catalogues of release 15) and of
+  java.util.logging's levels (JDK resource bundles).
 
-What a word says is one question, whether it is meant as a level another: in the middle of a sentence none is.
+A word counts as a level only in a position where loggers write one, not in the middle of a sentence.
 """
 
 import re
@@ -29,11 +29,11 @@ __all__ = [
 ]
 
 MAX_LEVEL = 32
-"""Characters of a word for a level."""
+"""Maximum length of a level word."""
 WITHIN = 64
-"""Characters of a line, after its time, within which loggers write its level."""
+"""A level must be within this many characters after the line's timestamp."""
 MAX_CONTEXT = 400
-"""Characters of context fields before a level."""
+"""Maximum length of the context fields before a level."""
 
 
 def _by_word(table: dict[str, str]) -> dict[str, str]:
@@ -64,7 +64,7 @@ LEVEL_WORDS = _by_word(
             отладка налагодження 调试 디버그 გამართვა""",
     }
 )
-"""Alone in capitals, where a logger writes it, each is a level. Scripts without capitals are as they are."""
+"""Words that are a level when they appear alone in upper case, or in a script without case."""
 _MARKS = _by_word(
     {
         "critical": "важно",
@@ -78,8 +78,10 @@ _MARKS = _by_word(
         "debug": "config konfiguration",
     }
 )
-"""The same of words that stand in sentences, too: only before a colon or in brackets are they levels. With
-PostgreSQL's come its details, which quote what failed."""
+"""Words that also occur in sentences, and so are a level only before a colon or in brackets.
+
+They include PostgreSQL's detail lines, which quote what failed.
+"""
 _IN_FIELDS = _by_word(
     {
         "critical": "f c",
@@ -89,36 +91,40 @@ _IN_FIELDS = _by_word(
         "debug": "d t v notset",
     }
 )
-"""Only where a field or a column can hold nothing but a level."""
+"""Words that are a level only in a field or column that is reserved for the level."""
 _WORDS = LEVEL_WORDS | _MARKS | _IN_FIELDS
 _CAPITALS = {word.upper(): severity for word, severity in LEVEL_WORDS.items()}
 _BEFORE_COLON = {word.upper(): severity for word, severity in _MARKS.items()}
 _BEGIN_SENTENCES = frozenset(["error", "err", "fatal", "warning", "warn"])
-"""A sentence that begins so is as bad as it says."""
+"""Words that give a line its severity when they start the message."""
 
 _TOKEN = re.compile(
-    # Alone: part of no name, path or pair, and not quoted. Behind it Python's multiprocessing and Celery
-    # write the process: ``[ERROR/MainProcess]``.
+    # A separate word: not quoted, and not part of a name, path or key=value pair. Python's
+    # multiprocessing and Celery append the process name: ``[ERROR/MainProcess]``.
     r"(?<![\w./='\"-])[^\W\d_]{2,16}(?![\w.='\"-]|/(?![\w -]{1,40}\]))"
-    # Minecraft writes the thread before it, ``[Server thread/WARN]``, Locust the host: ``host/WARNING/locust: ``.
+    # Minecraft prefixes the thread (``[Server thread/WARN]``) and Locust the host
+    # (``host/WARNING/locust: ``).
     r"|(?<=/)[A-Z]{4,8}(?=\]|/[\w.]{1,64}: )"
 )
 _BEGINNING = re.compile(r"(?:[\W\d]|(?:utc|gmt|mon|tue|wed|thu|fri|sat|sun|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)\b){0,48}\Z")  # fmt: skip
-"""What may stand before the first word of a line: signs and a time."""
+"""Text that may precede the first word of a line: punctuation and a timestamp."""
 _OPENED = re.compile(r"[\[<(|]\s*(?:\w{1,20}:)?\Z")
 _CLOSED = re.compile(r"\s*[\])>|]|/[\w -]{1,40}\]")
 _ENDED = re.compile(r"\s{0,8}[:|\t]|\s- ")
 _NAMED = re.compile(r"(?:[^:]:|\d[\])]) \Z")
-"""Whoever speaks, or what about, before the level: ``general: error: ``, ``unbound[7:0] error: ``, ``(node:7) Warning: ``."""
+"""A logger name or category before the level.
+
+Examples: ``general: error: ``, ``unbound[7:0] error: ``, ``(node:7) Warning: ``.
+"""
 _PHP = re.compile(
     r"(?:^|[\]\"] ?|: )(?:PHP )?"
     r"(?P<kind>(?:Recoverable f|F)atal error|Parse error|Warning|Notice|Deprecated|Strict Standards):  ?"
 )
 _GROUPS = re.compile(r"(?:\[[^\[\]]{0,160}\]\s{0,4}|\([^()]{0,160}\)\s{0,4}){2,16}+")
-"""Threads, classes and traces that some write before the level, each in brackets."""
+"""Bracketed thread, class and trace fields that some loggers write before the level."""
 _CONTEXT = re.compile(
-    # Fields without spaces that are no words of a sentence: Sidekiq's ``pid=12 class=ReportWorker``, a
-    # logger's name, an id, a separator. A quote ends them, because a visitor may have written its content.
+    # Context fields, not sentence words: Sidekiq's ``pid=12 class=ReportWorker``, a logger name, an
+    # ID or a separator. A quote ends them, because quoted text may be user input.
     r"(?>(?:\[[^\[\]\"]{0,160}\]:?|[A-Z][a-z]{2}|[A-Z]{2,4}|[a-z]{1,30}(?= +[-|] )"
     r"|(?=[^\s\"']{0,160}?(?:[\d=:.|_@-]|[a-z][A-Z]))[^\s\"']{1,160})\s{1,8}){0,24}?"
     # The level follows, or ends a field as in the prefix of Amazon RDS.
@@ -128,9 +134,9 @@ _CONTEXT = re.compile(
 _MARKED = re.compile(
     # Gitea and others: ``[E] ``.
     r"\[(?P<letter>[DIWEFC])\](?= )"
-    # PostgreSQL's csvlog: the state of SQL's standard behind it.
+    # PostgreSQL's csvlog, where the SQLSTATE follows the level.
     r"|,(?P<csv>[^\W\d_]{2,16})(?=,[0-9A-Z]{5},)"
-    # syslog's facility and level, as rsyslog's ``%pri-text%`` has them.
+    # Syslog facility and level, as in rsyslog's ``%pri-text%``.
     r"|(?<=[nrlhgswpv0-7])\.(?P<pri>emerg|alert|crit|err|error|warn|warning|notice|info|debug)"
     r"(?= [\w./-]{1,48}(?:\[\d+\])?: )"
 )
@@ -141,34 +147,36 @@ _CODED = re.compile(
     r"\b[A-Z]{4,5}\d{4}(?P<ibm>[AEISW]): |\bORA-(?!0{5})\d{5}: "
     r"|(?<![\w.])(?!Unhandled)[A-Z]\w{2,40}(?P<named>W)arning: "
 )
-"""Numbers of messages that say how bad they are: IBM's end in a letter; Oracle has them for errors alone. And
-the classes of warnings in Python and Node."""
+"""Message codes that imply a severity, and the warning class names of Python and Node.
+
+IBM codes end in a severity letter, and Oracle codes are always errors.
+"""
 _CODES_END = ("E: ", "W: ", "I: ", "S: ", "A: ", "ORA-", "Warning: ")
 _OF_IBM = {"A": "info", "I": "info", "W": "warning", "E": "error", "S": "critical"}
 _OF_PHP = {"R": "error", "F": "error", "P": "error", "W": "warning"}
 _HARMLESS = re.compile(
-    # A count of what did not happen, and a level that is only set.
+    # A count of zero, or a line that only sets the log level.
     r"\b[A-Za-z]{3,12} ?[:=] ?(?:0(?![\w.:]| (?i:error|fail|fatal|crit|warn|exce))|(?:false|none|null)\b)"
     r"|(?i:\b(?:log|logger|logging)[ _.-]?level(?: is| set)?(?: to|:|=| =)? ?['\"]?\w+)"
     r"|(?i:(?<![\w.:])(?:0|no|zero|without)(?: any)? (?:fatal |critical )?(?:errors?|failures?|failed|fatal|critical|warnings?|exceptions?)\b)"
-    # What stands ready for errors, or counts them.
+    # Error handlers and error counters.
     r"|(?i:\b(?:errors?|warnings?|exceptions?|panic|crash|failures?) (?:rate|count|counter|budget|threshold|handler|mapper|reporter|page|template|log)s?\b)"
 )
 
 
 class Stated(NamedTuple):
-    """What a logger says of its line."""
+    """The level that a logger wrote in a line, and the rest of the line."""
 
     severity: str
-    """debug, info, warning, error or critical."""
+    """One of debug, info, warning, error and critical."""
     rest: str
-    """The line without that, where it is no part of what is said."""
+    """The line without the level, unless the level word is part of the message."""
 
 
 def severity_of(word: str) -> str:
-    """The severity that a logger's word or number means, in whatever signs and case; empty for none."""
+    """Return the severity for a level word or number, ignoring case and brackets; "" if unknown."""
     word = word[:MAX_LEVEL].strip(" \t[]<>():|!").lower()
-    # Go's slog counts between its levels: ``ERROR+2``.
+    # Go's slog has intermediate levels: ``ERROR+2``.
     word = word.partition("+")[0]
     if word.isascii() and word.isdigit():
         return severity_of_number(int(word))
@@ -176,7 +184,7 @@ def severity_of(word: str) -> str:
 
 
 def severity_of_number(number: int) -> str:
-    """The severity that a number means; empty where the scales of several loggers contradict each other."""
+    """Return the severity for a numeric level, or "" if different loggers' scales disagree on it."""
     for first, scale in _SCALES:
         if number >= first:
             return next((severity for least, severity in scale if number >= least), "")
@@ -184,11 +192,11 @@ def severity_of_number(number: int) -> str:
 
 
 _SCALES = (
-    # log4j and logback (``level_value``); PHP's Monolog; bunyan and pino, ten above Python's.
+    # log4j and logback (``level_value``); PHP's Monolog; bunyan and pino (Python's plus ten).
     (5_000, ((50_000, "critical"), (40_000, "error"), (30_000, "warning"), (0, "info"))),
     (100, ((500, "critical"), (400, "error"), (300, "warning"), (0, "info"))),
     (25, ((60, "critical"), (50, "error"), (40, "warning"), (0, "info"))),
-    # OpenTelemetry. Twenty is what bunyan calls debug, and Python info.
+    # OpenTelemetry. 20 means debug in bunyan and info in Python.
     (21, ((21, "critical"),)),
     (20, ((20, "info"),)),
     (13, ((17, "error"), (13, "warning"))),
@@ -196,24 +204,24 @@ _SCALES = (
 
 
 def is_loud(severity: str) -> bool:
-    """Whether a severity is that of an error, or worse."""
+    """Check whether a severity is error or critical."""
     return severity in {"error", "critical"}
 
 
 def without_harmless(text: str) -> str:
-    """``text`` without what names an error and tells of none: ``FAILED: 0``, ``Log level: ERROR``."""
+    """Remove mentions of errors that report none, such as ``FAILED: 0`` or ``Log level: ERROR``."""
     return _HARMLESS.sub("", text)
 
 
 def is_level(word: str) -> bool:
-    """Whether ``word`` is a level's, and so nobody's name."""
+    """Check whether ``word`` is a log level, and so not a program or host name."""
     return word.lower() in LEVEL_WORDS
 
 
 def stated_in(text: str) -> Stated | None:
-    """What a logger wrote into the beginning of ``text``, after its time; None where it says nothing."""
+    """Find the level near the start of ``text``, a line without its timestamp. None if it has none."""
     if "PHP " in text or text.startswith(("Fatal error: ", "Parse error: ")):
-        # PHP's own word counts, whoever hands it on, and at whatever level.
+        # PHP's own level takes precedence over that of the server that forwards the line.
         php = _PHP.search(text, 0, 4 * WITHIN)
         if php is not None:
             return Stated(_OF_PHP.get(php["kind"][0], "info"), text)
@@ -251,7 +259,7 @@ def _level_limit(text: str) -> int:
 
 
 def _as_meant(text: str, word: str, start: int, end: int) -> Stated | None:
-    """What a word says that is a level only by what stands around it."""
+    """Return the level for an ambiguous word if its context marks it as one, or else None."""
     lowered = word.lower()
     severity = _WORDS[lowered]
     if _ENDED.match(text, end) is not None:
@@ -274,7 +282,7 @@ def _as_meant(text: str, word: str, start: int, end: int) -> Stated | None:
 
 
 def _without(text: str, start: int, end: int) -> str:
-    """``text`` without the level that stands there, and the brackets or the sign that go with it."""
+    """Remove the level at ``start..end`` from ``text``, with its brackets or separator."""
     closed = _CLOSED.match(text, end)
     if closed is not None:
         opened = _OPENED.search(text, 0, start)
@@ -282,7 +290,7 @@ def _without(text: str, start: int, end: int) -> str:
         if opened is not None:
             start = opened.start()
         elif whole >= 0 and "]" not in text[whole:start]:
-            start = whole  # Its time stands in there, too: ``[12:00:00 WRN]``.
+            start = whole  # The brackets also contain the time: ``[12:00:00 WRN]``.
         end = closed.end()
     else:
         ended = _ENDED.match(text, end)

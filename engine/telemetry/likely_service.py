@@ -1,7 +1,7 @@
-"""Which service a name that nobody knows most probably means: a guess for people to confirm (pure).
+"""Suggestion of the service that an unknown telemetry name belongs to. No I/O.
 
-What its spans say of addresses goes before everything else, then whom it calls together with how like the
-names are. Where two services are as likely, there is no guess.
+The address in its spans takes precedence, followed by its callees and the similarity of the names.
+A tie gives no suggestion. The user confirms the result.
 """
 
 import re
@@ -17,23 +17,23 @@ from engine.telemetry.strangers import Stranger, Strangers
 __all__ = ["Guess", "likely_service"]
 
 CALLS_THE_SAME = 0.5
-"""As much as one of two words that both names have."""
+"""Bonus for calling the same services. It equals one shared word out of two."""
 IS_HEARD = 0.6
-"""So much less likely is a service that sends the same kind of telemetry under a name that is known."""
+"""Penalty for a service that already sends this type of telemetry under a known name."""
 LEAST = 0.3
-"""One of three words."""
+"""Minimum score for a suggestion: about one shared word out of three."""
 AHEAD = 0.1
 LEAST_PART = 4
-"""Characters of a service's name that mean it within a longer word: ``checkoutservice``."""
+"""Minimum length for a service name to match inside a longer word, as in ``checkoutservice``."""
 SHARED_PORTS = frozenset({0, 80, 443})
-"""Behind these may be anybody: a proxy passes on how it was called itself."""
+"""Ports that do not identify a service, because a proxy forwards its own public address."""
 _STORES = {"postgresql": "postgres", "postgres": "postgres", "redis": "redis", "valkey": "redis"}
-"""``db.system`` as the manifest calls the kinds of its services."""
+"""Maps ``db.system`` values to the manifest's service kinds."""
 _PARTS = re.compile(r"[A-Z]?[a-z]+|[A-Z]+|\d+")
 
 
 class Guess(NamedTuple):
-    """A service, and what speaks for it beside its name."""
+    """A suggested service, with any evidence other than the name."""
 
     service: str
     why: str = ""
@@ -42,7 +42,7 @@ class Guess(NamedTuple):
 def likely_service(
     stranger: Stranger, strangers: Strangers, manifest: Manifest, pages: Mapping[str, str]
 ) -> Guess | None:
-    """Whose telemetry that is; ``pages`` are URLs at which services answer, by service."""
+    """Suggest the service that sent an unknown name's telemetry. ``pages`` maps services to URLs."""
     names = ServiceNames.of(manifest.service)
     found = {_at(place, names, pages): place for place in sorted(stranger.reached)}
     found.pop("", None)
@@ -67,7 +67,7 @@ def likely_service(
 
 
 def _at(place: str, names: ServiceNames, pages: Mapping[str, str]) -> str:
-    """Who answers at ``host:port``; empty where nobody does, or two."""
+    """Return the service at ``host:port``, or an empty string unless there is exactly one."""
     named = names.match_place(place)
     if named is not None:
         return named
@@ -86,7 +86,7 @@ def _port_of(url: str) -> int:
 def _called(
     text: str, names: ServiceNames, manifest: Manifest, pages: Mapping[str, str]
 ) -> Iterator[str]:
-    """Whom a caller means by an address, a name, or a kind of store of which there is one."""
+    """Yield the service that an address, a name or a unique database type refers to, if any."""
     service = _at(text, names, pages)
     stores = [it.name for it in manifest.service if it.kind == _STORES.get(text.lower())]
     if service:
@@ -97,7 +97,7 @@ def _called(
 
 @lru_cache(maxsize=8_192)
 def _likeness(name: str, service: str) -> float:
-    """The share of words that both have, 0 to 1; a service's whole name within a word counts as one of two."""
+    """Return the share of words common to both names; at least 0.5 if ``name`` contains ``service``."""
     ours, theirs = _words(service), _words(name)
     share = len(ours & theirs) / (len(ours | theirs) or 1)
     plain, within = "".join(_parts(service)), "".join(_parts(name))
@@ -106,10 +106,10 @@ def _likeness(name: str, service: str) -> float:
 
 
 def _parts(name: str) -> list[str]:
-    """The words of ``name`` in order: ``OrderService`` and ``order_service`` have the same two."""
+    """Split a name into lower-case words, so that ``OrderService`` equals ``order_service``."""
     return [it.lower() for it in _PARTS.findall(name)]
 
 
 def _words(name: str) -> frozenset[str]:
-    """Its words without their plural: ``bookings`` is ``booking``."""
+    """Return the words of a name without plural endings, so that ``bookings`` equals ``booking``."""
     return frozenset(it.removesuffix("s") if len(it) >= LEAST_PART else it for it in _parts(name))

@@ -1,7 +1,7 @@
-"""How much of what is limited a service uses, by all of the series that say so (pure).
+"""Usage of a limited resource, taken from all series of its metric. No I/O.
 
-Prometheus puts ``instance`` and ``job`` on whatever it scrapes, and an OTLP gauge has attributes: so a metric
-that somebody limits comes as several series, and each is that metric. The fullest one counts.
+Prometheus adds ``instance`` and ``job`` labels, and OTLP gauges have attributes, so one limited
+metric can arrive as several series. The series with the highest usage counts.
 """
 
 from collections.abc import Mapping
@@ -13,41 +13,41 @@ from engine.vocabulary import SignalKind
 __all__ = ["Levels", "Limited"]
 
 LASTS_S = 120.0
-"""A series that has said nothing for so long counts no more: its process has ended."""
+"""A series without samples for this long is dropped, because its process has probably exited."""
 MAX_SERIES = 1_000
-"""Of one limit; further ones are not looked at."""
+"""Maximum number of series per limit. Further series are ignored."""
 
 
 class Limited(Protocol):
-    """A metric that must not reach its limit (``engine.settings.Bound``)."""
+    """A configured limit for a metric (``engine.settings.Bound``)."""
 
     @property
     def kind(self) -> SignalKind:
-        """What would be used up."""
+        """The type of resource that is limited."""
         ...
 
     @property
     def limit(self) -> float:
-        """How much there is."""
+        """The value at which the resource is exhausted."""
         ...
 
 
 class Levels:
-    """The newest share of each series, by limit."""
+    """Tracks the latest usage of each series, as a share of its limit."""
 
     def __init__(self, bounds: Mapping[tuple[str, str], Limited]) -> None:
-        """``bounds`` says, by service and metric, what must not be used up."""
+        """Create a tracker for ``bounds``, the limits by service and metric."""
         self._bounds = bounds
         self._shares: dict[tuple[str, str], dict[tuple[str, str], tuple[float, float]]] = {}
-        """By limit, then by series and process: when it last said how much."""
+        """Time and share of the latest sample, by limit and then by series and process."""
 
     @property
     def met(self) -> frozenset[tuple[str, str]]:
-        """The limits, by service and metric, of which something was heard."""
+        """The (service, metric) keys of the limits that have received samples."""
         return frozenset(self._shares)
 
     def take(self, point: Point) -> tuple[SignalKind, float] | None:
-        """What ``point`` is about, and how much of it is used now; None where nobody limits it."""
+        """Record ``point`` and return its resource type and highest usage, or None if it has no limit."""
         if not self._bounds or point.kind is not Kind.GAUGE:
             return None
         names = (point.metric, point.metric.partition("{")[0])

@@ -1,7 +1,8 @@
-"""Logs that a tool follows for us: journald's, and those of containers (a shell).
+"""Following of journald and container logs through external commands.
 
-Each is one open process: ``journalctl`` for all units together, ``docker logs`` or ``kubectl logs`` for one
-service each. When it ends, as it does with its container, it is started again from where it was.
+There is one ``journalctl`` process for all units, and one ``docker logs`` or ``kubectl logs``
+process per service. A command that exits, as it does when its container stops, is restarted from
+where it left off.
 """
 
 import asyncio
@@ -34,50 +35,52 @@ __all__ = [
 ]
 
 MAX_WAITING = 10_000
-"""Lines between two looks; the oldest are dropped and counted."""
+"""Maximum number of lines buffered between polls. The oldest are dropped and counted."""
 READ_BYTES = 65_536
 AGAIN_S = (1.0, 2.0, 5.0, 15.0)
-"""Pauses before a command that ended is started again, the last one for ever."""
+"""Delays before restarting a command that exited. The last one repeats indefinitely."""
 STEADY_S = 60.0
-"""A command that ran for so long begins with the shortest pause again."""
+"""A command that ran for this long resets the restart delay."""
 
 OWN = b"\0"
-"""Begins a line that a tool says of itself: it is why nothing comes, and no line of the log."""
+"""Prefix that marks a line as the tool's own error message, not a log line."""
 SPEAKS_APART = frozenset({"kubectl"})
-"""Tools that write only their own words to stderr, and there; of others a container's errors come that way."""
+"""Tools whose stderr contains only their own messages. Others forward the container's stderr."""
 MAX_OWN = 65_536
 NO_TROUBLE = (b"Found ", b"Default")
-"""How kubectl begins to tell which pod and which container it has chosen."""
+"""Prefixes of kubectl's messages about which pod and container it selected."""
 
 _UNIT = re.compile(rb'"_?(?:SYSTEMD_)?(?:USER_)?UNIT":"([^"]+)"')
-"""Quotes within a message are escaped: only journald's own fields look like this."""
+"""Matches journald's unit fields only, because quotes inside a message are escaped."""
 
 
 class Printed(Protocol):
-    """What comes of a command."""
+    """The output stream of a command."""
 
     async def read(self, most: int, /) -> bytes:
-        """The next bytes, at ``most`` so many; none once it has ended."""
+        """Read up to ``most`` bytes. Return empty bytes when the command has ended."""
         ...
 
 
 Argv = Callable[[int], Sequence[str]]
-"""The command that follows a log from a Unix second on; 0: from now on."""
+"""Returns the command that follows a log from a given Unix time. 0 means from now on."""
 Opened = Callable[[int], AbstractAsyncContextManager[Printed]]
-"""What the same command prints, wherever it runs; raises ``OSError`` when it cannot be had."""
+"""Opens a log command's output, wherever the command runs. Raises ``OSError`` on failure."""
 
 
 def printed_by(command: Sequence[str]) -> Argv:
-    """Follows whatever its owner's ``command`` prints."""
+    """Wrap a user-supplied ``command`` as an ``Argv`` that ignores the start time."""
     return lambda _since_s: command
 
 
 @asynccontextmanager
 async def printing(argv: Sequence[str]) -> AsyncGenerator[Printed]:
-    """What ``argv`` prints, errors included; it ends with the context, and with us.
+    """Run ``argv`` and yield its output, including errors.
+
+    The command is killed when the context exits or this process dies.
 
     Raises:
-        OSError: it cannot be started.
+        OSError: The command cannot be started.
     """
     is_apart = argv[0] in SPEAKS_APART
     try:
@@ -103,7 +106,7 @@ async def printing(argv: Sequence[str]) -> AsyncGenerator[Printed]:
 
 
 class _Apart:
-    """A log as it comes, and at its end the last thing that its tool said of itself."""
+    """Stream of a tool's stdout, followed at the end by its last stderr message."""
 
     def __init__(self, said: asyncio.StreamReader, own: asyncio.StreamReader) -> None:
         self._said = said
@@ -112,7 +115,7 @@ class _Apart:
         self._is_over = False
 
     async def read(self, most: int) -> bytes:
-        """The next bytes; none at the end."""
+        """Read the next bytes. Return empty bytes at the end of the stream."""
         chunk = await self._said.read(most)
         if chunk or self._is_over:
             return chunk
@@ -121,7 +124,7 @@ class _Apart:
         return b"\n" + OWN + words + b"\n" if words else b""
 
     async def close(self) -> None:
-        """Listen no more."""
+        """Stop reading stderr."""
         self._listening.cancel()
         await asyncio.wait([self._listening])
 
@@ -134,12 +137,12 @@ class _Apart:
 
 
 class CommandLog:
-    """The lines that one command prints."""
+    """Buffers the output lines of one log command, and restarts the command when it exits."""
 
     def __init__(self, argv: Argv, clock: Clock, opened: Opened | None = None) -> None:
-        """Start ``argv`` here, or have what it prints ``opened`` by whoever may start it."""
+        """Follow ``argv`` locally, or through ``opened`` if another process must run it."""
         self.trouble = ""
-        """Why nothing comes now; empty while the command runs."""
+        """Why the command is not running, or empty while it runs."""
         self.lost = 0
         self._argv = argv
         self._opened = opened or (lambda since_s: printing(argv(since_s)))
@@ -147,13 +150,13 @@ class CommandLog:
         self._waiting: deque[bytes] = deque()
 
     def poll(self) -> list[bytes]:
-        """The whole lines since the last look."""
+        """Return the complete lines received since the last poll."""
         found = list(self._waiting)
         self._waiting.clear()
         return found
 
     async def run(self) -> None:
-        """Follow until cancelled."""
+        """Follow the log until cancelled."""
         since_s, failures = 0, 0
         while True:
             began_s = self._clock.unix_ms() // 1_000
@@ -161,12 +164,12 @@ class CommandLog:
             ended_s = self._clock.unix_ms() // 1_000
             failures = 0 if ended_s - began_s >= STEADY_S else failures + 1
             self.trouble = f"{self._argv(0)[0]} ended: {last or 'without a word'}"
-            # From the end on, so that what was said meanwhile is not lost.
+            # Resume from the exit time, so that lines logged in the meantime are not lost.
             since_s = ended_s
             await asyncio.sleep(AGAIN_S[min(failures, len(AGAIN_S) - 1)])
 
     async def _follow(self, since_s: int) -> str:
-        """Take in what is printed until it ends; what was said last."""
+        """Buffer the command's output until it exits, then return its last line or the error."""
         lines, last = LineAssembler(), b""
         try:
             async with self._opened(since_s) as printed:
@@ -189,16 +192,16 @@ class CommandLog:
 
 
 class Journal:
-    """One ``journalctl`` for many units, whose lines are told apart by what journald says of them."""
+    """One ``journalctl`` process for many units, whose lines are split by journald's unit fields."""
 
     def __init__(self, units: Sequence[str], clock: Clock, *, user: bool = False) -> None:
         self.command = CommandLog(journalctl(units, user=user), clock)
         self._by_unit: dict[str, deque[bytes]] = {unit: deque(maxlen=MAX_WAITING) for unit in units}
 
     def of(self, unit: str) -> list[bytes]:
-        """The lines about ``unit`` since the last look."""
+        """Return the lines of ``unit`` received since the last call."""
         for line in self.command.poll():
-            # Of what systemd says about a unit there are two: its own and that one's.
+            # systemd's messages about a unit name two units: its own and the subject.
             named = {name.decode(errors="replace") for name in _UNIT.findall(line)}
             for name in named & self._by_unit.keys():
                 self._by_unit[name].append(line)
@@ -208,7 +211,7 @@ class Journal:
 
 
 class JournalUnit:
-    """One unit's part of a journal."""
+    """The line source for one unit of a shared journal."""
 
     def __init__(self, journal: Journal, unit: str) -> None:
         self._journal = journal
@@ -216,14 +219,14 @@ class JournalUnit:
 
     @property
     def trouble(self) -> str:
-        """Why nothing comes now."""
+        """Why ``journalctl`` is not running, or an empty string."""
         return self._journal.command.trouble
 
     @property
     def lost(self) -> int:
-        """Lines of all units that were too long or too many."""
+        """Number of lines of all units that were too long or overflowed the buffer."""
         return self._journal.command.lost
 
     def poll(self) -> list[bytes]:
-        """The whole lines since the last look."""
+        """Return the complete lines received since the last poll."""
         return self._journal.of(self._unit)

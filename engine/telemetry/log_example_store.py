@@ -1,4 +1,4 @@
-"""The file of redacted log examples that lies beside the engine's ledger.
+"""The SQLite file of redacted log examples, stored next to the engine's ledger.
 
 Only lines that an incident cites are written. Each incident has its own copy, so that a later line
 with the same template, about another file or user, does not change an earlier postmortem.
@@ -18,7 +18,7 @@ __all__ = ["FILE_NAME", "LogExampleStore", "read_examples"]
 
 FILE_NAME = "log-examples.sqlite"
 MAX_EXAMPLES = 1_000
-"""Rows kept; the oldest is deleted. A row has about 1 kB, and at most ``MAX_ROW_BYTES``."""
+"""Maximum number of rows; the oldest are deleted. A row is about 1 kB, at most ``MAX_ROW_BYTES``."""
 MAX_ROW_BYTES = 48 * 1_024
 MAX_PER_INCIDENT = 32
 _SCHEMA = """
@@ -37,7 +37,7 @@ log = structlog.get_logger()
 
 
 class LogExampleStore:
-    """The writing end of the file. A write error loses the example and nothing else."""
+    """Writes log examples to the file. A write error loses only that example."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

@@ -19,17 +19,17 @@ from engine.telemetry.shortening import in_the_middle
 __all__ = ["LogExample", "RecentExamples", "shortened_trace"]
 
 MAX_TEMPLATES = 128
-"""Templates kept per service. The one that was logged longest ago is dropped."""
+"""Maximum number of templates per service. The least recently logged one is dropped."""
 MAX_SERVICES = 256
 MAX_LINE = 600
-"""Characters of an example's line, after redaction."""
+"""Maximum length of an example's line, after redaction."""
 MAX_FRAME = 240
-"""Characters of one line of a trace, after redaction."""
+"""Maximum length of one stack trace line, after redaction."""
 MAX_RAW_FRAME = 400
 HALF_TRACE = 15
-"""Lines kept of each end of a trace: Python names the failing code last, other runtimes first."""
+"""Lines kept at each end of a stack trace. Python names the failing code last, others first."""
 MAX_GAP = 8
-"""Unrelated lines, such as those of other threads, after which a trace is complete."""
+"""Number of unrelated lines, such as those of other threads, after which a trace is complete."""
 SETTLE_MS = 2_000
 """For this long after a line, the rest of its trace may still be unread."""
 BURST_GAP_MS = 300_000
@@ -38,7 +38,7 @@ OMITTED = "…"
 _FAILURE_LEVELS = frozenset({"warning", "error", "critical"})
 _PYTHON_HEAD = "Traceback (most recent call last):"
 _TAGS = re.compile(r"(?:\[[^\[\]]{0,80}\]\s*){0,4}")
-"""Rails puts the request's id before each line."""
+"""Bracketed tags, such as the request ID that Rails puts before each line."""
 _OTHER_FRAME = re.compile(
     # Ruby as Rails prints it; PHP; Go; Rust.
     r"(?:\S{1,80} \([\w.]{1,20}\) )?\S{1,300}:\d+(?::in |$)"
@@ -84,7 +84,7 @@ class _Event:
         self.first = first
         self.has_frames = False
         self.is_in_python = False
-        """Whether a Python traceback has begun and its exception is still to come."""
+        """Whether a Python traceback has started and its exception line has not yet arrived."""
         self.is_chained = False
         """Whether the last line announced another traceback."""
         self.gap = 0
@@ -94,7 +94,7 @@ class _Event:
 
     def append(self, line: str) -> None:
         if len(line) > MAX_RAW_FRAME:
-            # Half of a token would no longer be recognised as one.
+            # Cut at a space: a truncated token would escape redaction.
             line = f"{line[:MAX_RAW_FRAME].rpartition(' ')[0]} {OMITTED}"
         (self._head if len(self._head) < HALF_TRACE else self._tail).append(line)
         self._count += 1
@@ -142,7 +142,7 @@ class RecentExamples:
 
     def __init__(self) -> None:
         self._newest: dict[str, dict[str, tuple[_Occurrence, ...]]] = {}
-        """By service and template, the last two occurrences, newest first."""
+        """The last two occurrences, newest first, by service and template."""
         self._events: dict[str, _Event] = {}
 
     def add(

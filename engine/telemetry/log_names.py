@@ -1,4 +1,4 @@
-"""The names that a log takes when its writer rotates it by date or number. No I/O."""
+"""Patterns for the names of a log file that is rotated by date or number. No I/O."""
 
 import re
 from pathlib import PurePath
@@ -12,7 +12,7 @@ _DAY_OR_MONTH = f"(?:{_DAY}|{_MONTH_NAME})"
 
 
 def _joined(*parts: str) -> str:
-    """Return a pattern with separators between all ``parts`` or none: ``3001-2026`` is no date."""
+    """Return a pattern with separators between all ``parts`` or none; ``3001-2026`` is not a date."""
     return f"(?:{'[-_.]'.join(parts)}|{''.join(parts)})"
 
 
@@ -31,7 +31,7 @@ _WEEKDAY = r"(?<![A-Za-z])(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)(?![A-Za-z])"
 _PART = r"(?:[._]\d{1,3})?"
 """The number that a writer adds when a file reaches its size limit."""
 _NUMBERED = re.compile(r"(?:^|(?<=\.))\d{1,3}(?=\.[A-Za-z]+$)")
-"""``app.3.log`` and ``0.log``. A number after a hyphen usually names another process."""
+"""The number in ``app.3.log`` or ``0.log``. A number after a hyphen usually names another process."""
 _SUFFIX = re.compile(rf"{_PART}(?P<extension>\.[A-Za-z]+)?{_PART}$")
 _COMPRESSED = r"(?!.*\.(?:gz|xz|bz2|zst|zip|lz4)$)"
 

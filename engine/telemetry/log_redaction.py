@@ -17,9 +17,9 @@ SECRET, VALUE, ADDRESS = "<secret>", "<value>", "<ip>"
 MIN_RANDOM_LENGTH = 20
 MIN_HEX_KEY_LENGTH = 32
 MAX_PLAIN_VALUE = 64
-"""Characters of a value such as ``"none"``, with its punctuation."""
+"""Maximum length, with punctuation, of a harmless value such as ``"none"``."""
 MIN_WORD_SHARE = 0.6
-"""Identifiers consist mostly of words. In random base64, about a quarter looks like words."""
+"""Minimum share of word letters in an identifier. Random base64 has about a quarter."""
 FIRST_CLIENT_PORT = 32_768
 """Start of Linux's default range of ephemeral ports."""
 
@@ -63,7 +63,7 @@ _COLON_BEFORE_CAUSE = re.compile(
     r":(?= (?i:connection (?:refused|reset|timed out)|dial (?:tcp|udp|unix)|permission denied|no such |no space left"
     r"|context (?:deadline|canceled)|unexpected EOF|i/o timeout|timed out|too many |read-only file))"
 )
-"""Go and C put the cause behind a colon: ``cannot refresh token: connection refused``."""
+"""The colon before the cause in Go and C errors: ``cannot refresh token: connection refused``."""
 _ENCODED_QUOTE = re.compile(r"&quot;|&#34;|\\x22|\\u0022|%22")
 _PHP_CALL = re.compile(
     # PHP prints the arguments of each frame, and does not escape their quotes.
@@ -186,7 +186,8 @@ def redact_example(text: str) -> str:
     """Return a log line or a stack trace without secrets, personal data and terminal escapes."""
     # Escapes go first: a colour code may stand between a name and its value.
     text = _ENCODED_QUOTE.sub('"', printable(text[:MAX_CHARACTERS]))
-    # No rule takes NUL for an assignment, and ``printable`` has removed any other.
+    # Hide such colons as NUL, which no rule treats as an assignment. ``printable`` has removed all
+    # other NULs.
     text = _COLON_BEFORE_CAUSE.sub("\0", _PHP_CALL.sub(_without_arguments, text))
     for pattern, replacement in _RULES:
         text = pattern.sub(replacement, text)

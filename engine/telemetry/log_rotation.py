@@ -1,4 +1,4 @@
-"""A tail for a log whose file name changes, such as ``shop-2026-05-12.log``. It reads the disk."""
+"""Tailing of a log whose file name changes, such as ``shop-2026-05-12.log``."""
 
 import os
 import re
@@ -15,9 +15,9 @@ from engine.telemetry.logs import MAX_LINE_BYTES, OpenLog, Tail, read_problem
 __all__ = ["RotatingTail", "current_file", "tail_of"]
 
 MAX_OPEN = 4
-"""Files followed at once, and directories searched at each level: the most recently changed."""
+"""Number of most recently changed files to follow, and of directories to search per level."""
 MAX_ENTRIES = 20_000
-"""Entries read of one directory."""
+"""Maximum number of entries read per directory."""
 SCAN_EVERY_POLLS = 8
 """Polls between two searches while the current directory is unchanged: about two seconds."""
 
@@ -89,7 +89,7 @@ class RotatingTail:
     def __init__(self, path: str, excluded: Collection[str] = ()) -> None:
         """Follow ``path`` and its variants, except the ``excluded`` paths."""
         self.trouble = ""
-        """Why the newest file cannot be read; empty while it can."""
+        """Why the newest file cannot be read, or an empty string."""
         self._path = Path(path)
         self._patterns = name_patterns(path)
         self._excluded = {Path(it) for it in excluded} - {self._path}
@@ -99,13 +99,13 @@ class RotatingTail:
         self._directory = self._path.parent
         self._directory_ns = 0
         self._newest_ns = 0
-        """When the newest file of the last search was changed. Older files hold no new lines."""
+        """Modification time of the newest file in the last search. Older files have no new lines."""
         self._polls = 0
         self._lost = 0
 
     @property
     def lost(self) -> int:
-        """Lines dropped, and stretches skipped, in all files so far."""
+        """Number of lines dropped so far in all files, plus an estimate for skipped bytes."""
         return self._lost + sum(map(_lost_in, self._open.values()))
 
     def poll(self) -> list[bytes]:

@@ -1,10 +1,10 @@
-"""Log tails: from bytes of a file that grows, rotates or vanishes to counted templates.
+"""Tailing of log files, and counting of their lines by template.
 
-A line is one JSON object with ``level``, ``msg`` and perhaps ``exception`` (a type's name). The
-service is the one whose file it is, never what the line claims. Every part that is variable by its
-form is masked to a typed placeholder (``engine.telemetry.templates``), after secrets and personal
-data have gone, so that no raw text reaches a decision: but whom a line blames for a failure.
-The engine also keeps examples for people (``engine.telemetry.log_examples``).
+A line is a JSON object with ``level``, ``msg`` and optionally ``exception`` (a type name). It
+belongs to the service that owns the file, whatever the line claims. Secrets and personal data are
+removed, then variable parts are masked with typed placeholders (``engine.telemetry.templates``). No
+raw text reaches a decision, except the host that a line blames for a failure. The engine also keeps
+examples for people (``engine.telemetry.log_examples``).
 """
 
 import os
@@ -24,35 +24,38 @@ from engine.telemetry.structured import opened
 from engine.telemetry.templates import steady, typed
 
 MAX_LINE_BYTES = 65_536
-"""A stack within an object is one line."""
+"""Maximum line length. It is large because a JSON line can contain a whole stack trace."""
 MAX_POLL_BYTES = 256 * 1_024
-"""Read at most this much in one look. Of a log that has grown by more, the first half of this and
-the last are read: a burst's first line names the fault, and its end is the newest."""
+"""Maximum number of bytes read per poll.
+
+If a log has grown by more, half is read from the start and half from the end: a burst's first line
+names the fault, and its last is the newest.
+"""
 MAX_TEMPLATES = 64
-"""Different templates kept for one service and look."""
+"""Maximum number of distinct templates per service and poll."""
 MAX_TEMPLATE_CHARACTERS = 120
 MAX_LOOKED_AT = 2_048
-"""Characters of a line that tells of trouble: its end says most."""
+"""Maximum number of characters examined in an error line, whose end is often most informative."""
 MAX_MASKED = 512
 BEFORE_CAUSE = 40
-"""Characters kept before the words that tell a cause, where a line is cut around them."""
+"""Number of characters kept before a matched cause when a line is shortened around it."""
 LEVELS = frozenset({"debug", "info", "warning", "error", "critical"})
 UNEASY_LEVELS = frozenset({"warning", "error", "critical"})
-"""Only in lines of these do words tell a cause."""
+"""The levels of the lines that are searched for known causes."""
 
 
 ELSEWHERE = frozenset({"dependency-fails", "name-not-resolved"})
-"""Causes that lie with whom a line names: of the fleet's own services the swarm can mend those."""
+"""Causes that lie in the host that the line names. The swarm can fix them if that is a fleet service."""
 
 
 LineSink = Callable[[str, str, str, str, str], None]
-"""Receives service, level, template, text and stack trace of a line, to keep examples for people."""
+"""Callback for log examples. Receives a line's service, level, template, text and stack trace."""
 
 _ADDRESS = re.compile("<url>|<address>")
 
 
 class LogLine(msgspec.Struct, frozen=True):
-    """What is kept of one line."""
+    """The level and template of one log line."""
 
     level: str
     template: str
@@ -68,19 +71,19 @@ _decoder = msgspec.json.Decoder(_Raw)
 
 
 def mask(text: str) -> str:
-    """``text`` with a typed placeholder for each variable part, on one line, cut to length."""
+    """Return ``text`` as a one-line, length-limited template with typed placeholders."""
     masked = typed(text[: 4 * MAX_TEMPLATE_CHARACTERS])
     return " ".join(masked.split())[:MAX_TEMPLATE_CHARACTERS]
 
 
 def mask_failure(text: str) -> str:
-    """As ``mask``, of a line that tells of trouble: what went wrong, and where, outlives the cut."""
+    """Return the template of an error line, shortened so that the error and its location remain."""
     masked = typed(plainly(text[:MAX_LOOKED_AT]))
     return line_within(" ".join(masked.split()), MAX_TEMPLATE_CHARACTERS)
 
 
 def mask_around(text: str, words: str) -> str:
-    """As ``mask_failure``, but cut so that ``words`` stay, where masking has left them in ``text``."""
+    """Return the template of an error line, shortened so that ``words`` remain unless they were masked."""
     masked = mask_failure(text)
     if words in masked.lower():
         return masked
@@ -93,7 +96,7 @@ def mask_around(text: str, words: str) -> str:
 
 
 def sign_of(text: str, fleet: ServiceNames) -> Sign | None:
-    """What tells a cause, in a line's own words or in the fields around them; one of the ``fleet`` is none."""
+    """Return the known cause in a line's message or fields, unless it blames a ``fleet`` service."""
     sign = sign_in(opened(text)) or sign_in(text)
     if sign is None or sign.cause not in ELSEWHERE:
         return sign
@@ -101,7 +104,7 @@ def sign_of(text: str, fleet: ServiceNames) -> Sign | None:
 
 
 def _told(text: str, sign: Sign) -> str:
-    """The template of a line that tells a cause; whom it blames stays, as people need to know that."""
+    """Return the template of a line with a known cause, keeping the blamed host unmasked."""
     template = mask_around(text, sign.words)
     host = dependency_in(text) if sign.cause in ELSEWHERE else ""
     if host and host not in template.lower():
@@ -110,7 +113,7 @@ def _told(text: str, sign: Sign) -> str:
 
 
 class LineAssembler:
-    """Joins chunks of a file to whole lines; drops and counts what is too long."""
+    """Assembles chunks of bytes into lines. Lines that are too long are dropped and counted."""
 
     def __init__(self) -> None:
         self.dropped = 0
@@ -118,7 +121,7 @@ class LineAssembler:
         self._skipping = False
 
     def feed(self, chunk: bytes) -> list[bytes]:
-        """The lines that ``chunk`` completes, without their ends."""
+        """Return the lines that ``chunk`` completes, without their newlines."""
         *whole, rest = (self._rest + chunk).split(b"\n")
         if self._skipping and whole:
             whole.pop(0)
@@ -132,14 +135,14 @@ class LineAssembler:
         return kept
 
     def restart(self, *, mid_line: bool) -> None:
-        """Forget a half line: the file is another one now, or part of it was skipped."""
+        """Discard any partial line, after the file was replaced or part of it was skipped."""
         self.dropped += bool(self._rest)
         self._rest = b""
         self._skipping = mid_line
 
 
 class TemplateCounter:
-    """Counts lines by level and template, over all looks at one service's log."""
+    """Counts the lines of one service's log by level and template."""
 
     def __init__(
         self,
@@ -147,9 +150,9 @@ class TemplateCounter:
         service: str = "",
         on_line: LineSink | None = None,
     ) -> None:
-        """``fleet`` names its services: that one of them fails is no cause beyond repair.
+        """Create a counter for the log of ``service``. ``on_line`` also receives each line.
 
-        ``on_line`` receives each line, as a line of ``service``.
+        ``fleet`` lists the monitored services, whose failures do not count as external causes.
         """
         self._service = service
         self._on_line = on_line
@@ -161,7 +164,7 @@ class TemplateCounter:
         self._masked: dict[tuple[bool, str], tuple[str, str]] = {}
 
     def count(self, line: bytes) -> None:
-        """Take one line in; an unreadable one, or one template too many, only raises a counter."""
+        """Parse and count one JSON line. An unparsable line only increments ``unreadable``."""
         if not line.strip():
             return
         try:
@@ -176,7 +179,7 @@ class TemplateCounter:
         self.add(level, f"{raw.msg} [{raw.exception}]" if raw.exception else raw.msg)
 
     def add(self, level: str, text: str, stack: str = "") -> None:
-        """Count one line of a known level, or one template too many as such."""
+        """Count one parsed line. Beyond ``MAX_TEMPLATES``, new templates only increment ``overflowed``."""
         if not self._counts:
             self._causes.clear()
         template, cause = self._read(text, is_uneasy=level in UNEASY_LEVELS)
@@ -191,12 +194,12 @@ class TemplateCounter:
             self._causes[template] = cause
 
     def take(self) -> dict[tuple[str, str], int]:
-        """The counts by (level, template) since the last ``take``."""
+        """Return and reset the counts by (level, template)."""
         counts, self._counts = self._counts, {}
         return counts
 
     def seen(self, at_ms: int, service: str, *, relayed: bool = False) -> list[LogSeen]:
-        """The same in the one form that lines have from here on."""
+        """Return the counts as ``LogSeen`` observations, and reset them."""
         found: list[LogSeen] = []
         for (level, template), count in self.take().items():
             cause = self.cause_of(template) if level in UNEASY_LEVELS else ""
@@ -204,16 +207,18 @@ class TemplateCounter:
         return found
 
     def cause_of(self, template: str) -> str:
-        """What lines of a template that was counted or taken last tell, by its id; else empty.
+        """Return the ID of the known cause of a recently counted template, or an empty string.
 
-        The ids are those of ``engine.telemetry.known_causes.CAUSES``.
+        The IDs are the keys of ``engine.telemetry.known_causes.CAUSES``.
         """
         return self._causes.get(template, "")
 
     def _read(self, text: str, *, is_uneasy: bool) -> tuple[str, str]:
-        """The template of a line, and the cause that it tells."""
+        """Return a line's template and the ID of its known cause, if any."""
         if not is_uneasy:
-            text = steady(text)  # Of the others a number may tell the cause: 503, 137.
+            text = steady(
+                text
+            )  # In warnings and errors, numbers such as 503 or 137 may identify the cause.
         known = self._masked.get((is_uneasy, text))
         if known is None:
             sign = sign_of(text, self._fleet) if is_uneasy else None
@@ -228,31 +233,31 @@ class TemplateCounter:
 
 
 class OpenLog:
-    """One open file, read on from a place; it stays readable after it was renamed or removed."""
+    """An open log file with a read offset. It stays readable after a rename or deletion."""
 
     def __init__(self, path: Path, *, from_end: bool, offset: int = 0) -> None:
         self.lines = LineAssembler()
         self.skipped_bytes = 0
-        # Without O_NONBLOCK a pipe in the place of a log would hold everything up.
+        # Without O_NONBLOCK, a named pipe at this path would block the process.
         self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
         self.close = weakref.finalize(self, os.close, self._descriptor)
         status = os.fstat(self._descriptor)
         self._identity = (status.st_dev, status.st_ino)
         self._offset = status.st_size if from_end else offset
         self._letters: Letters | None = None
-        """How it is written; None until its beginning tells."""
+        """Converter for the file's encoding, or None until the encoding is detected."""
 
     def is_at(self, path: Path) -> bool:
-        """Whether this is the file that ``path`` names now."""
+        """Check whether ``path`` still refers to this file."""
         status = path.stat()
         return (status.st_dev, status.st_ino) == self._identity
 
     def is_removed(self) -> bool:
-        """Whether no name leads to it any more, so that it only takes space."""
+        """Check whether the file has been deleted, so that keeping it open only uses disk space."""
         return os.fstat(self._descriptor).st_nlink == 0
 
     def read(self) -> list[bytes]:
-        """The whole lines that it has grown by."""
+        """Return the complete lines added since the last read."""
         size = os.fstat(self._descriptor).st_size
         if size < self._offset:
             self._offset = 0
@@ -297,45 +302,46 @@ def read_problem(error: OSError) -> str:
 
 
 class Tail:
-    """Follows one file from its end, through growth, rotation, truncation and absence (a shell).
+    """Follows one file from its end, and handles rotation, truncation and a missing file.
 
-    A file that was renamed is read on until the next one is, since its writer may not have noticed.
+    A renamed file is still read until the next rotation, because its writer may not have reopened
+    the log yet.
     """
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._files: list[OpenLog] = []
-        """The one before, while it is there, and the present one."""
+        """The previous file, if it still exists, and the current file."""
         self._first = True
         self.trouble = ""
-        """Why the file cannot be read now; empty while it can."""
+        """Why the file cannot currently be read, or an empty string."""
         self._dropped = 0
         self._skipped_bytes = 0
 
     @property
     def dropped(self) -> int:
-        """Lines dropped because they were too long or lost in a rotation."""
+        """Number of lines dropped because they were too long or were cut by a rotation."""
         return self._dropped + sum(file.lines.dropped for file in self._files)
 
     @property
     def skipped_bytes(self) -> int:
-        """What was not read since the log grew by too much at once."""
+        """Number of bytes skipped because the log grew too fast."""
         return self._skipped_bytes + sum(file.skipped_bytes for file in self._files)
 
     @property
     def lost(self) -> int:
-        """Lines dropped, and such stretches as were skipped, each for one."""
+        """Number of dropped lines, plus one for every ``MAX_LINE_BYTES`` skipped."""
         return self.dropped + self.skipped_bytes // MAX_LINE_BYTES
 
     def poll(self) -> list[bytes]:
-        """The whole lines written since the last look; none while there is no file."""
+        """Return the complete lines written since the last poll, or none if the file is missing."""
         try:
             if not self._files or not self._files[-1].is_at(self._path):
-                # What was written before we came belongs to nobody's window.
+                # Skip lines written before the first poll.
                 self._files.append(OpenLog(self._path, from_end=self._first))
             self.trouble = ""
         except OSError as error:
-            # The next look may tell otherwise.
+            # The next poll tries again.
             self.trouble = read_problem(error)
         self._first = False
         found: list[bytes] = []

@@ -1,10 +1,9 @@
-"""How loud a log line is: by the level that its logger gave it, else by its form (pure).
+"""Classification of a log line's severity, from its level or else from its text. No I/O.
 
-Loggers name levels in many ways and languages, and some give none, or print a stack trace at the
-level of everything else. So a line also counts as loud when it has the *form* of a failure: the
-name of an exception's class, a frame of a stack, a level's word where loggers write it. Only what
-is left of a line after typing (``engine.telemetry.templates.typed``) is looked at: what a user can
-write, in quotes or after ``=``, makes no line loud.
+Some loggers give no level, or print stack traces at the normal level. A line therefore also counts
+as high severity if it looks like a failure: an exception class name, a stack frame, or a level word
+in the usual position. Only the masked line (``engine.telemetry.templates.typed``) is examined, so
+user input in quotes or after ``=`` cannot raise the severity.
 """
 
 import re
@@ -16,7 +15,7 @@ QUIET, UNEASY, LOUD = 0, 1, 2
 _GLOG = ("E", "F")
 
 LEVEL_WITHIN = 80
-"""Characters of a line within which loggers write its level."""
+"""A level word must be within this many characters of the start of a line."""
 
 _LOUD_WORDS = tuple(
     word
@@ -28,22 +27,22 @@ _LOUD_WORDS = tuple(
 )
 _LEVEL = "|".join(re.escape(word.upper()) for word in _LOUD_WORDS)
 _FORM = re.compile(
-    # A level's word in capitals, standing alone, or in any case before a colon at the beginning.
+    # A separate upper-case level word, or a leading one in any case followed by a colon.
     rf"^.{{0,{LEVEL_WITHIN}}}?(?<![\w.])(?:{_LEVEL})(?=[\s\]:)>|,]|$)"
     rf"|^\W*(?i:{_LEVEL})\s*:"
-    # The name of a class, by the custom of most languages.
+    # An exception class name, as in most languages.
     r"|(?<![\w.])(?:\w+\.)*[A-Z]\w*(?P<named>Exception|Error|Throwable|Fault)\b(?![\w.]{0,64}=)"
-    # How glog begins the line of an error, or of a fatal one.
+    # glog's prefix for error and fatal lines.
     r"|^[EF]\d{4} <time>"
-    # Heads of stacks: the JVM, Python, Go, Rust, C.
+    # Stack trace headers: the JVM, Python, Go, Rust, C.
     r"|^\s*(?:Caused by|Traceback|panic(?!\())\b"
     r"|: panic serving\b"
-    # Node's codes.
+    # Node error codes.
     r"|(?<![\w=])ERR_[A-Z]{2}"
-    # What ends a function of AWS Lambda tells no logger.
+    # AWS Lambda terminations, which are logged without a level.
     r"|\b(?:Task timed out after|Runtime exited with|Process exited before completing)\b"
     r"|\bpanicked at\b|\b(?i:segmentation fault|core dumped|stack ?trace)\b"
-    # Of many, only what is done with them is told.
+    # The plural usually describes error handling, not an error.
     r"|\b(?i:unhandled|uncaught)\b(?! (?:exceptions|errors|rejections)\b)"
 )
 
@@ -55,12 +54,11 @@ _ALL_HINTS = (
 _HINTS = tuple(
     it for it in _ALL_HINTS if not any(other in it and other != it for other in _ALL_HINTS)
 )
-"""One of them is in every line that reads like a failure, but for glog's; most lines have none, and are not
-searched."""
+"""Substrings that occur in every failure line except glog's. Lines without one skip the regex."""
 _REGISTERED = re.compile(
     r"(?i)\b(?:regist(?:er|ered|ering|ration)|mapped|mapper|mapping|ignor(?:e|ed|ing)|expected)\b"
 )
-"""Before the name of an exception: what becomes of it is told, and none was thrown."""
+"""Words before an exception name that show that it is only mentioned, not thrown."""
 _NUMBER = r"(?:\d+|<number>)"
 _FRAME = re.compile(
     # The JVM and .NET; JavaScript; Python; Go; Ruby.
@@ -70,29 +68,29 @@ _FRAME = re.compile(
     rf"|goroutine {_NUMBER} ?\[|from \S{{1,300}}:{_NUMBER}:in )"
 )
 _THROWN = re.compile(
-    # The name of an exception's class, by the custom of most languages, or by the module that it is from.
+    # An exception class, recognized by its suffix or by its module.
     r"(?<![\w.])(?:\w+(?:\.|::|\\))*[A-Z]\w*(?:Exception|Error|Throwable)\b(?!=)"
     r"|(?<![\w.])(?:\w+\.)*(?:errors?|exceptions?|exc)\.[A-Z]\w*(?=: |$)"
-    # Ruby's, which stands before its words in brackets, or in brackets behind them.
+    # A Ruby exception class, before a message in parentheses or in parentheses after it.
     r"|(?<![\w.])(?:[A-Z]\w*::)+[A-Z]\w*(?= \(|\)$)"
-    # What ended a program or a request.
+    # Messages of a crashed program or request.
     r"|\b(?i:uncaught|unhandled|panicked at|segmentation fault|core dumped|fatal error)\b|^\W*panic:"
 )
 
 
 def of_level(severity: str) -> int:
-    """How loud a logger's word for a level is: 2 for an error, 1 for a warning, else 0."""
+    """Return the severity rank of a level word: 2 for an error, 1 for a warning, else 0."""
     found = severity_of(severity)
     return LOUD if is_loud(found) else UNEASY if found == "warning" else QUIET
 
 
 def is_frame(line: str) -> bool:
-    """Whether a line is one frame of a stack, or begins one: as bad as what it belongs to, and no more."""
+    """Check whether a line is a stack frame. A frame has the severity of the entry it belongs to."""
     return _FRAME.match(line) is not None
 
 
 def has_form_of_failure(typed_line: str) -> bool:
-    """Whether a line reads like a failure, whatever its level; variable parts are typed."""
+    """Check whether a masked line looks like a failure, regardless of its level."""
     lowered = typed_line.lower()
     if typed_line[:1] not in _GLOG and not any(hint in lowered for hint in _HINTS):
         return False
@@ -105,5 +103,5 @@ def has_form_of_failure(typed_line: str) -> bool:
 
 @lru_cache(maxsize=4_096)
 def names_thrown(template: str) -> bool:
-    """Whether a line's template names what was thrown, or what ended a program or a request."""
+    """Check whether a template names an exception or a crash."""
     return _THROWN.search(template) is not None

@@ -9,7 +9,10 @@ _LABELS = (
     *("exported_namespace", "destination_service_namespace", "destination_workload_namespace"),
     *("namespace", "k8s_namespace_name", "k8s.namespace.name", "kubernetes_namespace"),
 )
-"""The most reliable first: Prometheus renames a metric's own label when it adds the scrape target's."""
+"""Namespace labels, most reliable first.
+
+Prometheus renames a metric's own label to ``exported_*`` when it adds the scrape target's.
+"""
 _INFRASTRUCTURE = re.compile(
     r"monitoring|observability|prometheus|grafana|exporter|ingress|traefik|-system\Z"
 )

@@ -1,4 +1,4 @@
-"""Observations of the demo fleet as records, so that a recording tells what the agents saw (pure)."""
+"""Conversion of the demo fleet's observations to records, for recordings. No I/O."""
 
 from engine.cluster.fleet_manifest import ServiceStatus
 from engine.life import WANTED_GONE
@@ -18,28 +18,28 @@ from engine.telemetry.samples import (
 )
 
 MOST_LINES = 20
-"""A template that stood in a log more often than this in one look is written this often."""
+"""Maximum number of copies of a log line that are written per template and poll."""
 
 USED_SHARE = "_used_share"
-"""How the name of a metric ends whose limit is 1: all of what there is."""
+"""Suffix of metrics that give usage as a share of the limit."""
 RUN_AGE = "run_age_s"
-"""How long a service's current run has been there; told of young ones only."""
+"""Metric for the age of a service's process instance. Written only for new instances."""
 YOUNG_MS = 60_000
 WAITED = "health_answer_ms"
-"""How long the answer was awaited that comes next."""
+"""Metric for the response time of the health check result that follows it."""
 _LINK_COUNTERS = tuple(
     it for it in LinkSeen.__struct_fields__[3:] if it not in ("lag_ms", "reason")
 )
-"""All between who is called and the lag."""
+"""The counter fields of ``LinkSeen``."""
 
 Told = Point | LogRecord | Span
 
 
 def records_of(seen: Observation) -> list[Told]:
-    """What ``seen`` says, as the records of a recording; nothing for a gap, which is one already.
+    """Convert an observation to records. A missed observation gives none.
 
-    What a link's proxy counts belongs to the service that is called, with the caller in the
-    metric's name; a log line is its template, so nothing that a user wrote gets into a recording.
+    A link's counters are stored under the callee, with the caller as a label. A log line is stored
+    as its template, so no user input enters a recording.
     """
     match seen:
         case LinkSeen():
@@ -48,7 +48,7 @@ def records_of(seen: Observation) -> list[Told]:
                 _count(at_s, seen.callee, f"link_{name}{label}", getattr(seen, name))
                 for name in _LINK_COUNTERS
             ]
-            # Whoever judges a recovery by calls has to know how old they are.
+            # Recovery checks need to know how delayed the call counts are.
             lag = Point(at_s, seen.callee, f"link_lag_ms{label}", float(seen.lag_ms))
             return [*counts, lag] if seen.lag_ms else counts
         case ServiceSeen():
@@ -87,28 +87,28 @@ def records_of(seen: Observation) -> list[Told]:
 
 
 def _is_wanted_gone(status: ServiceStatus) -> bool:
-    """Whether nobody misses a process that is gone: a recording knows no other word for that."""
+    """Check whether a process is stopped on purpose. Recordings store such a process as alive."""
     return status.life is not None and status.life.state in WANTED_GONE
 
 
 def line_of(seen: LogSeen) -> LogRecord:
-    """One of the lines that ``seen`` counts."""
+    """Return a log record for one of the lines that ``seen`` counts."""
     return LogRecord(seen.at_ms / 1_000, seen.service, seen.level, seen.template)
 
 
 def level_of(seen: LevelSeen) -> Point:
-    """A used share as a sample."""
+    """Convert a resource usage observation to a point."""
     return Point(seen.at_ms / 1_000, seen.service, f"{seen.kind}{USED_SHARE}", seen.share)
 
 
 def run_age_ms(at_ms: int, status: ServiceStatus) -> int | None:
-    """How old the current run of a service is; None where nobody says."""
+    """Return the age of a service's process instance, or None if it is unknown."""
     run = status.generation
     return at_ms - run.started_ms if status.alive and run is not None and run.started_ms else None
 
 
 def levels_of(at_ms: int, status: ServiceStatus) -> list[LevelSeen]:
-    """How much one service uses of each thing that its orchestrator bounds."""
+    """Return a service's usage of each resource that its orchestrator limits."""
     return [LevelSeen(at_ms, status.name, use.kind, use.used / use.limit) for use in status.uses]
 
 

@@ -1,33 +1,36 @@
-"""Whether an agent got the processor when it needed one, where its fleet shares its machine (pure).
+"""Detection of CPU starvation of an agent that shares a machine with its fleet. No I/O.
 
-Who waits for a processor sees everything late, and whatever runs beside it is late as well: what takes
-too long then is nobody's fault, and no restart makes it quicker.
+If the agent waits for CPU, so do the services next to it. Their latency is then not a fault of any
+service, and a restart would not help.
 """
 
 from collections import deque
 
 SHORT_MS = 60
-"""Waited in a round of questions, on average. A request passes a dozen processes: when each waits so long, it
-is late by nearly a second. On two busy processors 5 to 45 are usual; where the shop and fifteen agents start on
-one, 75 to 240."""
+"""Average CPU wait per scrape round at which the machine counts as starved.
+
+A request passes through a dozen processes, so this wait delays it by nearly a second. Typical
+values are 5 to 45 ms on two busy CPUs, and 75 to 240 ms when the shop and fifteen agents start on
+one CPU.
+"""
 LEAST_ROUNDS = 3
 MAX_ROUNDS = 32
 LOOK_BACK_MS = 12_500
-"""As far as counts are looked at to find out that something is wrong now."""
+"""Averaging window, equal to the window of request counts that detection uses."""
 
 
 class OwnTime:
-    """How long this process waited for a processor, round by round."""
+    """Tracks how long this process waited for a CPU in recent scrape rounds."""
 
     def __init__(self) -> None:
-        """Nothing is known yet, which is no reason to doubt."""
+        """Start without data, which counts as not starved."""
         self._waits: deque[tuple[int, float]] = deque(maxlen=MAX_ROUNDS)
 
     def note(self, at_ms: int, waited_ms: float) -> None:
-        """In the round that ended at ``at_ms`` it waited so long."""
+        """Record the CPU wait of the round that ended at ``at_ms``."""
         self._waits.append((at_ms, waited_ms))
 
     def is_short(self, now_ms: int) -> bool:
-        """Whether there was too little time of late for anybody to be punctual."""
+        """Check whether the recent average CPU wait indicates starvation."""
         waits = [waited_ms for at_ms, waited_ms in self._waits if at_ms >= now_ms - LOOK_BACK_MS]
         return len(waits) >= LEAST_ROUNDS and sum(waits) >= SHORT_MS * len(waits)

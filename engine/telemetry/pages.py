@@ -1,4 +1,4 @@
-"""From pages as they were scraped to observations (pure): what the collector writes down."""
+"""Conversion of scraped metrics and status responses to observations. No I/O."""
 
 import msgspec
 
@@ -23,14 +23,14 @@ from engine.telemetry.samples import (
 )
 
 MAX_COUNT = 1 << 53
-"""Above this a float no longer counts by ones; a counter beyond it is nonsense."""
+"""Largest integer that a float represents exactly. Larger counter values are ignored."""
 MAX_RELEASE_CHARACTERS = 40
 
 _status_decoder = msgspec.json.Decoder(FleetStatus)
 
 
 def status_in(body: bytes) -> FleetStatus | None:
-    """The fleet's status in an answer of its orchestrator; None when it is none."""
+    """Parse the orchestrator's response as a fleet status, or return None if it is invalid."""
     try:
         return _status_decoder.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -38,7 +38,7 @@ def status_in(body: bytes) -> FleetStatus | None:
 
 
 class _Counted:
-    """One link's counters while a page is being read."""
+    """One link's counters, accumulated while a scrape is parsed."""
 
     def __init__(self) -> None:
         self.values: dict[str, int] = {}
@@ -47,9 +47,9 @@ class _Counted:
 
 
 def links_in(page: Page, at_ms: int, latency_ms: int) -> list[LinkSeen]:
-    """The links of a proxy's page; late is what the bucket of ``latency_ms`` does not hold.
+    """Return the link counters in a proxy's metrics. Calls over ``latency_ms`` count as slow.
 
-    Where no bucket ends exactly there, the smallest one above it is taken: fewer are late.
+    If no histogram bucket ends exactly there, the next larger one is used, so fewer calls count as slow.
     """
     found: dict[tuple[str, str], _Counted] = {}
     buckets: dict[tuple[str, str], float] = {}
@@ -106,10 +106,10 @@ def _seen(at_ms: int, link: tuple[str, str], counted: _Counted, timed: bool) -> 
 
 
 def service_in(page: Page, at_ms: int, service: str) -> ServiceSeen | None:
-    """What a service's own page says; None when it says nothing that we know.
+    """Return the observation in a service's own metrics, or None if there is no known metric.
 
-    ``service`` is whose page it is, never what a label claims. Counters with more labels (a
-    route, a code) are summed.
+    The metrics are attributed to ``service``, whatever their labels claim. Counters with extra
+    labels (route, status code) are summed.
     """
     sums = {SERVICE_REQUESTS: 0, SERVICE_ERRORS: 0}
     busy_s, release, started_ms, known = 0.0, "", 0, False

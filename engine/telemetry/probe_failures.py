@@ -1,7 +1,7 @@
-"""Why a probe or a health check failed, as a closed set of reasons. No I/O.
+"""The fixed set of reasons why a probe or a health check can fail. No I/O.
 
-A reason is one of our own phrases and never text from a response. It can therefore enter the ledger and a
-notification, and a node cannot use it to send arbitrary text.
+A reason is never text from a response. It is therefore safe to put in the ledger and in
+notifications, and a node cannot use it to send arbitrary text.
 """
 
 from collections import deque
@@ -49,7 +49,10 @@ NOT_FIXED_BY_RESTART = frozenset(
     {*TLS_CAUSES, NAME_NOT_RESOLVED, REDIRECT_LOOP, *map(status_reason, range(400, 500))}
     - {status_reason(408)}
 )
-"""A 4xx status rejects the request: a path, a password or a rate limit. Only 408 is a timeout."""
+"""Failures that a restart cannot fix.
+
+A 4xx status means a wrong path, missing credentials or a rate limit. Only 408 is a timeout.
+"""
 _REASONS = NOT_FIXED_BY_RESTART.union(
     (TIMEOUT, REFUSED, UNREACHABLE, CLOSED, INVALID_RESPONSE, REPORTS_DOWN, NO_CONNECTIONS),
     map(status_reason, range(400, 1_000)),
@@ -67,7 +70,7 @@ class CheckFailure(NamedTuple):
 
     @property
     def text(self) -> str:
-        """Return ``health check: HTTP status 503``, the form that evidence carries."""
+        """The failure as it appears in evidence, such as ``health check: HTTP status 503``."""
         return f"{self.check}: {self.reason}"
 
 

@@ -1,8 +1,8 @@
-"""What a process that runs here says of itself without being asked: its numbers in ``/proc`` (a shell).
+"""Resource metrics of local processes, read from ``/proc`` and cgroups.
 
-Processor time, memory, open files and threads, for a fleet that tells nothing. Memory and files are held
-against their limits, so that a leak is warned of before it hurts. Sources: proc(5), and the kernel's
-"Control Group v2".
+They provide CPU time, memory, open files and threads for services without instrumentation. Memory
+and files are compared with their limits, to warn of a leak before it has an impact. Sources:
+proc(5) and the kernel's "Control Group v2".
 """
 
 import os
@@ -24,21 +24,21 @@ TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
 class Usage(msgspec.Struct, frozen=True):
-    """One process now."""
+    """The current resource usage of one process."""
 
     cpu_s: float
-    """Processor time since it started."""
+    """CPU time since the process started."""
     threads: int
     memory_bytes: int
     memory_limit_bytes: int
-    """0 for none."""
+    """The memory limit, or 0 if there is none."""
     files: int
-    """0 where we may not count them."""
+    """Number of open files, or 0 if there is no permission to count them."""
     files_limit: int
 
 
 class ProcessNumbers:
-    """Looks at the processes of services every few seconds."""
+    """Samples the resource usage of services' processes every ``EVERY_MS``."""
 
     def __init__(self, proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> None:
         self._proc = proc
@@ -48,7 +48,7 @@ class ProcessNumbers:
     def look(
         self, processes: Mapping[str, int], now_ms: int
     ) -> tuple[list[Point], list[LevelSeen]]:
-        """What the ``processes``, by service, use now; nothing before it is time again."""
+        """Return the metrics and limit usage of the services' PIDs, or nothing if no sample is due."""
         if now_ms - self._looked_ms < EVERY_MS:
             return [], []
         self._looked_ms = now_ms
@@ -57,7 +57,7 @@ class ProcessNumbers:
         points: list[Point] = []
         levels: list[LevelSeen] = []
         for service, pid in processes.items():
-            # What several services share says nothing of one of them.
+            # A cgroup shared by several services does not describe any one of them.
             group = groups[service] if shared[groups[service]] == 1 else None
             usage = self._usage(pid, group)
             if usage is not None:
@@ -66,7 +66,7 @@ class ProcessNumbers:
         return points, levels
 
     def _group(self, pid: int) -> Path | None:
-        """The control group of a process, where it is in one."""
+        """Return the cgroup directory of a process, or None."""
         found = _text(self._proc / str(pid) / "cgroup").rpartition("::")[2].strip()
         if found in ("", "/") or ".." in found:
             return None
@@ -74,22 +74,22 @@ class ProcessNumbers:
 
     def _usage(self, pid: int, group: Path | None) -> Usage | None:
         folder = self._proc / str(pid)
-        # The name of the program stands in brackets, and may hold anything.
+        # The program name is in parentheses and may contain any character.
         fields = _text(folder / "stat").rpartition(")")[2].split()
         if len(fields) < 22:
-            return None  # It has gone.
+            return None  # The process has exited.
         memory_bytes = int(fields[21]) * PAGE_BYTES
         cpu_s = (int(fields[11]) + int(fields[12])) / TICKS_PER_S
         limit = _text(group / "memory.max").strip() if group is not None else ""
         limit_bytes = int(limit) if limit.isdigit() else 0
         if group is not None and (limit_bytes or _is_first(fields[1], group)):
-            # It may only start the others, as the first process of a container often does.
+            # Use the cgroup's totals: a container's first process often only starts the others.
             memory_bytes = _working_set(group) or memory_bytes
             cpu_s = _processor_time(group) or cpu_s
         try:
             files = len(os.listdir(folder / "fd"))  # noqa: PTH208 -- names alone, and many
         except OSError:
-            files = 0  # It belongs to somebody else.
+            files = 0  # The process belongs to another user.
         return Usage(
             cpu_s=cpu_s,
             threads=int(fields[17]),
@@ -101,7 +101,7 @@ class ProcessNumbers:
 
 
 def _working_set(group: Path) -> int:
-    """Memory of a group that the kernel cannot simply take back, as ``kubectl top`` counts it."""
+    """Return a cgroup's working set (memory that is not easily reclaimed), as in ``kubectl top``."""
     current = _text(group / "memory.current").strip()
     idle = [
         int(line.split()[1])
@@ -112,13 +112,13 @@ def _working_set(group: Path) -> int:
 
 
 def _is_first(parent: str, group: Path) -> bool:
-    """Whether a group is that of a process and its children: its ``parent`` is in another one."""
+    """Check whether a process is the first of its cgroup, meaning that ``parent`` is not a member."""
     members = _text(group / "cgroup.procs").split()
     return bool(members) and parent not in members
 
 
 def _processor_time(group: Path) -> float:
-    """Seconds that all processes of a group have used; 0 where nobody counts them."""
+    """Return the CPU seconds used by a cgroup, or 0 if they are not tracked."""
     for line in _text(group / "cpu.stat").splitlines():
         if line.startswith("usage_usec "):
             return int(line.split()[1]) / 1e6
@@ -126,7 +126,7 @@ def _processor_time(group: Path) -> float:
 
 
 def _most_files(limits: str) -> int:
-    """The soft limit of open files in ``/proc/PID/limits``; 0 for none."""
+    """Return the soft limit on open files from ``/proc/PID/limits``, or 0 if there is none."""
     for line in limits.splitlines():
         if line.startswith("Max open files"):
             soft = line.split()[3]

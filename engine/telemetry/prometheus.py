@@ -1,9 +1,8 @@
-"""Reads what we need of Prometheus' text exposition format (version 0.0.4), fast and bounded.
+"""Fast, size-limited parser for a subset of the Prometheus text format (version 0.0.4).
 
-Telemetry is data: whatever is malformed or too much is dropped and counted, and nothing here
-decides what a name means (``engine.telemetry.sliding_window`` matches names against the manifest).
-A series keeps its name between scrapes, so a reader remembers how it read the part of a line
-before the value; the second scrape of a page costs a dictionary look-up a line.
+Malformed or excess input is dropped and counted. Names are not interpreted here
+(``engine.telemetry.sliding_window`` matches them against the manifest). Parsed series names are
+cached, so later scrapes cost one dictionary lookup per line.
 """
 
 import math
@@ -15,9 +14,9 @@ MAX_PAGE_BYTES = 1 << 20
 MAX_LINES = 20_000
 MAX_LINE_BYTES = 4_096
 MAX_LABELS = 64
-"""Of one series; with all of a pod's labels it has thirty."""
+"""Maximum number of labels per series. A series with all pod labels has about thirty."""
 MAX_REMEMBERED = 4_096
-"""Series remembered between scrapes; beyond this, lines are read anew each time."""
+"""Maximum number of cached series. Further series are parsed again in every scrape."""
 
 _SERIES = re.compile(r"([A-Za-z_:][A-Za-z0-9_:]*)(?:\{(.*)\})?\Z", re.DOTALL)
 _LABEL = re.compile(r'\s*([A-Za-z_][A-Za-z0-9_]*)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?:,|\Z)', re.DOTALL)
@@ -33,7 +32,7 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Page(msgspec.Struct, frozen=True):
-    """The wanted rows of one page, and how many lines could not be read."""
+    """The wanted samples of one scrape, and the number of lines that could not be parsed."""
 
     rows: tuple[Row, ...]
     dropped: int
@@ -43,17 +42,17 @@ Series = tuple[str, dict[str, str]]
 
 
 class TextReader:
-    """Reads pages of the text format, keeping only rows named in ``wanted``."""
+    """Parses the Prometheus text format, keeping only the metrics named in ``wanted``."""
 
     def __init__(self, wanted: frozenset[str]) -> None:
         self._wanted = wanted
         self._remembered: dict[bytes, Series | None] = {}
 
     def read(self, page: bytes) -> Page:
-        """The wanted rows of ``page``; never raises, whatever the bytes are.
+        """Parse one scrape. Never raises, whatever the input.
 
-        A page over ``MAX_PAGE_BYTES`` or ``MAX_LINES`` is read up to there; the cut counts as a
-        dropped line, for a half page must not pass for a whole one.
+        Input beyond ``MAX_PAGE_BYTES`` or ``MAX_LINES`` is cut off and counted as one dropped line,
+        so that a partial scrape does not look complete.
         """
         dropped = 0
         if len(page) > MAX_PAGE_BYTES:
@@ -73,7 +72,7 @@ class TextReader:
         return Page(tuple(rows), dropped)
 
     def _row(self, line: bytes) -> tuple[Row | None, bool]:
-        """The row in ``line``, or None; and whether the line could not be read."""
+        """Return the sample in ``line`` or None, and whether the line was malformed."""
         if len(line) > MAX_LINE_BYTES:
             return None, True
         head, numbers = _split(line)
@@ -92,7 +91,7 @@ class TextReader:
         return (None, True) if value is None else (Row(series[0], series[1], value), False)
 
     def _series(self, head: bytes) -> Series | None:
-        """Name and labels in the part before the value; None when its name is not wanted."""
+        """Parse a series' name and labels. Return None if the metric is not wanted."""
         match = _SERIES.match(head.decode())
         if match is None:
             raise ValueError("no series")
@@ -102,7 +101,7 @@ class TextReader:
 
 
 def _split(line: bytes) -> tuple[bytes, list[bytes]]:
-    """The series of a line, and the words after it: a value and perhaps a time stamp."""
+    """Split a line into the series and the remaining fields: a value and an optional timestamp."""
     brace = line.rfind(b"}")
     if brace >= 0:
         return line[: brace + 1], line[brace + 1 :].split()
@@ -111,7 +110,7 @@ def _split(line: bytes) -> tuple[bytes, list[bytes]]:
 
 
 def _labels(text: str) -> dict[str, str]:
-    """The labels between the braces; raises ValueError when they are malformed or too many."""
+    """Parse the labels between the braces. Raise ValueError if they are malformed or too many."""
     labels: dict[str, str] = {}
     place = 0
     while place < len(text):
@@ -129,7 +128,7 @@ def _unescape(match: re.Match[str]) -> str:
 
 
 def _number(words: list[bytes]) -> float | None:
-    """The value, when it is a finite number and at most a time stamp follows."""
+    """Return the value if it is finite and followed by at most a timestamp, or else None."""
     if not 1 <= len(words) <= 2:
         return None
     try:

@@ -1,7 +1,8 @@
-"""What an agent was only told by the relay, and what it was sent or saw itself (pure).
+"""Tracking of which telemetry an agent got through the relay and which directly. No I/O.
 
-All agents get the same copies from the relay: a lie told there would be everybody's. So whatever rests on
-them is marked, and what also comes to an agent itself counts from there alone.
+All agents get the same copies from the relay, so false data there would mislead all of them.
+Anything based on relayed data is therefore marked. If a service also sends directly to an agent,
+its relayed copies are ignored.
 """
 
 from collections.abc import Sequence
@@ -11,31 +12,31 @@ from engine.telemetry.samples import LevelSeen, Observation, Relayed
 from engine.vocabulary import ServiceName, Signal, SignalKind
 
 LASTS_MS = 60_000
-"""So long what was relayed may still show in the figures that are judged."""
+"""How long relayed data may still affect the values that are evaluated."""
 DIRECT_LASTS_MS = 600_000
-"""Who has sent to an agent itself within this time is not heard through the relay."""
+"""Relayed data is ignored for this long after a service last sent the same type directly."""
 MAX_SENDERS = 10_000
 MAX_SIGNALS = 50_000
-"""Beyond it, those that came long ago are forgotten."""
+"""Number of tracked signals at which expired ones are dropped."""
 _OF_CALLS = frozenset({SignalKind.ERRORS, SignalKind.LATENCY, SignalKind.TRAFFIC})
 
 
 class SentDirectly:
-    """Which services send their spans, metrics or logs to this process itself."""
+    """Tracks which services send spans, metrics or logs directly to this process."""
 
     def __init__(self) -> None:
         self._heard: dict[tuple[type[Record], str], int] = {}
 
     def note(self, records: Sequence[Record], now_ms: int) -> None:
-        """These came to a door of this process's own."""
+        """Record that ``records`` arrived at this process's own ingest endpoint."""
         for key in {(type(record), record.service) for record in records}:
             if key in self._heard or len(self._heard) < MAX_SENDERS:
                 self._heard[key] = now_ms
 
     def without(self, records: Sequence[Record], now_ms: int) -> tuple[Record, ...]:
-        """Those of ``records`` from the relay that do not come directly too, and would count twice.
+        """Return the relayed ``records`` except those that also arrive directly and would count twice.
 
-        Alerts stay: one counts once, however often it comes.
+        Alerts are always kept, because they are deduplicated anyway.
         """
         since_ms = now_ms - DIRECT_LASTS_MS
         direct = {key for key, at_ms in self._heard.items() if at_ms >= since_ms}
@@ -49,34 +50,34 @@ class SentDirectly:
 
 
 class RelayedCalls:
-    """Which calls are counted, at least in part, from spans and metrics that were relayed."""
+    """Tracks which call counts are based, at least in part, on relayed spans and metrics."""
 
     def __init__(self) -> None:
         self._heard_ms: dict[str, int] = {}
 
     def note(self, records: Sequence[Point | Span], now_ms: int) -> None:
-        """These came through the relay."""
+        """Record that ``records`` arrived through the relay."""
         for service in {record.service for record in records}:
             if service in self._heard_ms or len(self._heard_ms) < MAX_SENDERS:
                 self._heard_ms[service] = now_ms
 
     def tell_of(self, caller: str, callee: str, now_ms: int) -> bool:
-        """Whether the one who calls or is called was heard so of late."""
+        """Check whether telemetry of the caller or the callee was relayed recently."""
         since_ms = now_ms - LASTS_MS
         return any(self._heard_ms.get(it, since_ms) > since_ms for it in (caller, callee))
 
 
 class Provenance:
-    """Which figures of a window rest on the relay's copies."""
+    """Tracks which signals in a sliding window are based on relayed data."""
 
     def __init__(self) -> None:
         self._relayed_ms: dict[Signal, int] = {}
-        """When each was last relayed."""
+        """When each signal was last relayed."""
         self._copies_ms: int | None = None
-        """When any metric or span was."""
+        """When any metric or span was last relayed."""
 
     def note(self, seen: Observation) -> None:
-        """Take one observation of the window in."""
+        """Record one of the window's observations."""
         if isinstance(seen, Relayed) and not seen.callee:
             self._copies_ms = seen.at_ms
         elif isinstance(seen, Relayed):
@@ -92,11 +93,11 @@ class Provenance:
         self._relayed_ms[signal] = at_ms
 
     def has_copies(self, now_ms: int) -> bool:
-        """Whether any metrics or spans came through the relay of late."""
+        """Check whether any metrics or spans were relayed recently."""
         return self._copies_ms is not None and now_ms - self._copies_ms < LASTS_MS
 
     def covers(self, signal: Signal, now_ms: int) -> bool:
-        """Whether what a window knows of ``signal`` came through the relay, at least in part."""
+        """Check whether any recent data for ``signal`` came through the relay."""
         return now_ms - self._relayed_ms.get(signal, now_ms - LASTS_MS) < LASTS_MS
 
 

@@ -1,4 +1,4 @@
-"""Which metrics say how much waits to be done (pure)."""
+"""Recognition of queue length metrics by their names. No I/O."""
 
 import re
 
@@ -8,10 +8,10 @@ _QUEUE = re.compile(r"(?i)(?:queue|backlog|pending|unacked|messages_ready|consum
 _OTHER = re.compile(
     r"(?i)seconds|duration|latency|time|_ms\b|age|total|count(?:er)?\b|rate|max|limit|capacity|bytes"
 )
-"""How long somebody waits, what has gone through, and what there is room for."""
+"""Words that indicate a waiting time, a throughput or a capacity instead of a length."""
 
 
 def is_queue(metric: str) -> bool:
-    """Whether a metric of this name is the length of a queue."""
+    """Check whether a metric's name indicates a queue length."""
     name = metric.partition("{")[0]
     return _QUEUE.search(name) is not None and _OTHER.search(name) is None

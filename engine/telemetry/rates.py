@@ -1,10 +1,9 @@
-"""Counters as rates: those that were declared, and what is told by its name and never falls (pure).
+"""Conversion of declared and inferred counters to per-second rates. No I/O.
 
-A door knows which of its metrics are counters; a foreign recording does not say. A metric whose name says
-by custom that it is a total (Prometheus: ``_total``, ``_count``, ``_sum``, ``_bucket``) and that does
-not fall is one: each sample becomes the increase a second since the one before. When it falls, its
-process began again and the value is the increase (Prometheus' rule). ``Rates`` judges samples as they
-come; ``rated`` a whole series, which by then is known to be a counter or not.
+Live sources declare their counters, but third-party recordings do not. A metric is inferred to be a
+counter if it has a Prometheus counter suffix (``_total``, ``_count``, ``_sum``, ``_bucket``) and
+does not decrease. A later decrease is a reset, after which the value itself is the increase, as in
+Prometheus. ``Rates`` converts a stream of samples, and ``rated`` a whole series.
 """
 
 import re
@@ -17,15 +16,15 @@ from engine.telemetry.history import Series
 from engine.telemetry.records import Kind, Point
 
 LEAST_SAMPLES = 5
-"""That do not fall, before a total is taken for a counter; they are held back."""
+"""Number of non-decreasing samples needed to infer a counter. These samples are withheld."""
 _TOTAL = re.compile(r"(?:^|[_.])(?:total|count|sum|bucket)(?:$|[.{])", re.IGNORECASE)
 MOST_SIGNALS = 50_000
 MOST_RESETS_SHARE = 0.05
-"""Of its samples; and each falls to less than half: what falls otherwise is no counter."""
+"""Maximum share of a counter's samples that are resets. A reset must drop by more than half."""
 
 
 class _Total:
-    """One metric of one service, by its name a total."""
+    """The state of one service's metric whose name suggests a counter."""
 
     __slots__ = ("at_s", "is_gauge", "seen", "value")
 
@@ -36,14 +35,14 @@ class _Total:
 
 
 class Rates:
-    """Turns samples of undeclared counters into rates; all others pass as they are."""
+    """Converts counter samples to rates. Other samples pass through unchanged."""
 
     def __init__(self) -> None:
         self._is_total: dict[str, bool] = {}
         self._totals: dict[tuple[str, str], _Total] = {}
 
     def of(self, point: Point) -> Point | None:
-        """The sample as it is to be judged; None while it is not known what it is."""
+        """Return the sample, as a rate if it is a counter, or None while its type is undetermined."""
         if point.kind is Kind.COUNTER:
             return self._of_total(point)
         named = self._is_total.get(point.metric)
@@ -74,7 +73,7 @@ class Rates:
 
 
 def rated(metric: str, series: Series) -> Series:
-    """``series`` by its increase a second, where it is a counter that nobody declared; else itself."""
+    """Return ``series`` as per-second rates if it is a counter, or else unchanged."""
     is_total = series.is_counter or _TOTAL.search(metric) is not None
     if not is_total or len(series.values) <= LEAST_SAMPLES:
         return series

@@ -1,7 +1,7 @@
-"""Cuts recordings from a tape: yesterday's incident as tomorrow's test (a shell).
+"""Export of a time range from the telemetry buffer as a recording, for use in tests.
 
-A recording is one folder in the format that ``recording`` reads and ``main.py evaluate`` replays.
-It is written beside its place and moved there whole, so that there is never half a recording.
+A recording is a directory in the format that ``recording`` reads and ``main.py evaluate`` replays.
+It is written to a temporary directory and then renamed, so it is never incomplete.
 """
 
 import csv
@@ -25,14 +25,14 @@ SOURCE = "recorded by Incident Commander from a live fleet"
 
 
 class Cut(msgspec.Struct, frozen=True):
-    """What was recorded."""
+    """The location and record counts of an exported recording."""
 
     folder: Path
     points: int
     logs: int
     spans: int
     unknown: int
-    """Records of services that the manifest does not name: left out."""
+    """Number of records omitted because their service is not in the manifest."""
 
 
 def cut(
@@ -46,10 +46,10 @@ def cut(
     step_s: float = 1.0,
     licence: str = "",
 ) -> Cut:
-    """Write what ``tape`` holds of ``from_s..to_s`` (Unix seconds) to the new folder ``folder``.
+    """Export ``from_s..to_s`` (Unix seconds) of the buffer ``tape`` to the new directory ``folder``.
 
     Raises:
-        Malformed: the folder exists, the tape is damaged, or it holds nothing of that time.
+        Malformed: The directory exists, or the buffer is corrupt or has no metrics in that range.
     """
     if folder.exists():
         raise Malformed(f"{folder}: exists already; name a folder that does not")
@@ -88,12 +88,12 @@ def cut(
 
 
 def _counters(points: Sequence[Told]) -> set[str]:
-    """The metrics that only rise, by the word of their source."""
+    """Return the names of the metrics that their source declared as counters."""
     return {it.metric for it in points if isinstance(it, Point) and it.kind is Kind.COUNTER}
 
 
 def _plain(manifest: Manifest) -> Manifest:
-    """The fleet as it is seen, without what it is bound to and who may do what there."""
+    """Return the monitored part of the manifest, without resource bindings and permissions."""
     services = [replace(spec, bound="") for spec in manifest.watched.service]
     return replace(manifest.watched, service=tuple(services))
 
@@ -101,7 +101,7 @@ def _plain(manifest: Manifest) -> Manifest:
 def _told(
     found: Sequence[Piece], known: set[str], part: Callable[[Piece], Sequence[Told]]
 ) -> list[Told]:
-    """One kind of record of all seconds, of services that are known, by time."""
+    """Return one type of record from all pieces, for known services only, sorted by time."""
     told = [record for piece in found for record in part(piece) if record.service in known]
     return sorted(told, key=lambda record: record.t)
 
@@ -109,7 +109,7 @@ def _told(
 def _changes(
     statuses: Sequence[FleetStatus], start_s: float, end_s: float
 ) -> list[dict[str, object]]:
-    """The releases that went live in that time; what ran from the start is no change."""
+    """Return the releases that went live in the time range, except each service's initial one."""
     if not statuses:
         return []
     found: list[dict[str, object]] = []
@@ -155,7 +155,7 @@ def _write_lines(path: Path, records: Sequence[Told]) -> None:
 
 @contextmanager
 def _packed(path: Path) -> Generator[io.TextIOWrapper]:
-    # No name and no time in the archive: the same stretch is the same bytes.
+    # Omit the file name and time from the gzip header, so that the output is reproducible.
     with (
         path.open("wb") as raw,
         gzip.GzipFile("", "wb", fileobj=raw, mtime=0) as packed,

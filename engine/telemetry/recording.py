@@ -1,9 +1,9 @@
-"""Reads recordings: one folder for each stretch of telemetry, decoded strictly and lazily (a shell).
+"""Strict, lazy reader for telemetry recordings.
 
-A folder holds ``recording.json`` (what was watched), ``metrics.csv.gz``, and perhaps
-``logs.jsonl.gz`` and ``spans.jsonl.gz``. What is wrong in any of them is one ``Malformed`` that
-names file, line and remedy. Points come in the order in which a live system would have learnt of
-them: a span when it ended, not when it began.
+A recording is a directory with ``recording.json`` (the header), ``metrics.csv.gz``, and optionally
+``logs.jsonl.gz`` and ``spans.jsonl.gz``. Any error raises ``Malformed`` with the file, the line and
+the fix. Records are returned in the order in which a live system would receive them, so spans are
+ordered by end time.
 """
 
 import csv
@@ -32,22 +32,22 @@ SPANS = "spans.jsonl.gz"
 COLUMNS = ["t", "service", "metric", "value"]
 
 MAX_HEADER_BYTES = 4 << 20
-"""The diffs of 60 changes, each as long as one is read."""
+"""Maximum header size: enough for 60 changes with diffs of the maximum length."""
 MAX_CALLS = 100_000
 MAX_LINE_CHARACTERS = 1 << 20
-"""A recording may be as long as it likes: one line of each file is in memory at a time."""
+"""Maximum line length. Files may be of any size, because they are read one line at a time."""
 MAX_NAMES = 100_000
-"""Names of metrics that are remembered; when there are more, all are forgotten and written anew."""
+"""Maximum number of cached metric names. At the limit the cache is cleared."""
 MAX_UNDER_WAY_BYTES = 1 << 30
-"""Of spans that have begun and not ended at one time: a million of them."""
+"""Maximum memory for spans that have started but not ended: about a million spans."""
 SPAN_BYTES = 1_000
-"""Of a span in memory, without its texts."""
+"""Estimated memory per span, excluding its strings."""
 MAX_SERVICES = 20_000
 MAX_SPAN_MS = 7 * 24 * 3_600_000
-"""A span longer than a week is a mistake of its source."""
+"""Maximum span duration. A span longer than a week is an error in its source."""
 
 Told = Point | LogRecord | Span
-"""What a recording holds."""
+"""Any record that a recording can contain."""
 
 Text = Annotated[str, msgspec.Meta(max_length=4_096)]
 Name = Annotated[str, msgspec.Meta(min_length=1, max_length=512)]
@@ -119,7 +119,7 @@ class _Span(msgspec.Struct):
 
 
 class Recording(msgspec.Struct, frozen=True):
-    """What a recording says of itself; its points are read by ``points``."""
+    """The header of a recording. ``points`` reads its records."""
 
     folder: Path
     id: str
@@ -129,25 +129,25 @@ class Recording(msgspec.Struct, frozen=True):
     end_s: float
     services: tuple[str, ...]
     calls: tuple[tuple[str, str], ...]
-    """(caller, callee); empty where the topology has to be found from the spans."""
+    """The (caller, callee) pairs. Empty if the call graph must be inferred from the spans."""
     page: Page | None
     changes: tuple[Change, ...]
-    """In the order in which they were made."""
+    """The changes, in chronological order."""
     limits: tuple[Limit, ...]
     objective: Objective | None = None
-    """What its users were promised, where whoever replays it declares that; no file says so."""
+    """The SLO, if the caller sets one for the replay. It is not stored in the files."""
     counters: frozenset[str] = frozenset()
-    """Metrics that only rise, where the recording says so."""
+    """The metrics that the recording declares as counters."""
     fleet: Manifest | None = None
-    """The fleet that agents watched, where our own recorder cut it from a live run."""
+    """The monitored fleet's manifest, if the recording was exported from a live instance."""
     is_rehearsal: bool = True
-    """Whether that was a rehearsal's, of which agents are told less than is recorded."""
+    """Whether it is the demo fleet, whose agents receive less telemetry than is recorded."""
 
     def points(self) -> Iterator[Told]:
-        """Every point, in the order in which it can be known; reads the files as it goes.
+        """Return a lazy iterator over all records, in the order in which they became known.
 
         Raises:
-            Malformed: a file is damaged or holds something else; names file and line.
+            Malformed: A file is corrupt or invalid. The message names the file and the line.
         """
         known = {name: name for name in self.services}
         streams: list[Iterator[Told]] = [_samples(self.folder / METRICS, known, self.counters)]
@@ -159,10 +159,10 @@ class Recording(msgspec.Struct, frozen=True):
 
 
 def find(folder: Path) -> list[Path]:
-    """The folders of all recordings under ``folder``, itself included, in order.
+    """Return the sorted directories of all recordings in or below ``folder``.
 
     Raises:
-        Malformed: there is none.
+        Malformed: There is no recording.
     """
     if not folder.is_dir():
         raise Malformed(f"{folder}: no such folder; name one that holds recordings")
@@ -173,10 +173,10 @@ def find(folder: Path) -> list[Path]:
 
 
 def read(folder: Path) -> Recording:
-    """What the recording in ``folder`` says of itself.
+    """Read and validate the header of the recording in ``folder``.
 
     Raises:
-        Malformed: its header or its metrics are missing, or the header is wrong.
+        Malformed: The header or the metrics file is missing, or the header is invalid.
     """
     path = folder / HEADER
     try:
@@ -260,22 +260,22 @@ def _recording(folder: Path, header: _Header) -> Recording:
     )
 
 
-# --- files, line by line -------------------------------------------------------------------------
+# --- Line-by-line readers -------------------------------------------------------------------------
 
 
 class _Place(NamedTuple):
-    """A line of a file, for complaints."""
+    """A file and line number, for error messages."""
 
     path: Path
     number: int
 
     def wrong(self, what: str) -> Malformed:
-        """The complaint: what is wrong here, and what to do about it."""
+        """Return an error for this line, with the problem and the fix."""
         return Malformed(f"{self.path}:{self.number}: {what}; mend or remove the line")
 
 
 def _lines(path: Path) -> Iterator[str]:
-    """The lines of a gzip file of Unicode text, with their ends."""
+    """Yield the lines of a gzipped text file, including their line endings."""
     number = 0
     try:
         with gzip.open(path) as packed:
@@ -293,7 +293,7 @@ def _lines(path: Path) -> Iterator[str]:
 
 
 def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> Iterator[Point]:
-    """The metric samples; ``known`` are the recording's services, by name."""
+    """Yield the metric samples. ``known`` contains the recording's service names."""
     rows = csv.reader(_lines(path), strict=True)
     metrics: dict[str, str] = {}
     last_s = -math.inf
@@ -315,7 +315,7 @@ def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> It
                 raise _Place(path, rows.line_num).wrong(f"{service!r} is not among its services")
             if len(metrics) == MAX_NAMES:
                 metrics.clear()
-            # One string for each name, however often it is written.
+            # Share one string object per name to save memory.
             kind = Kind.COUNTER if metric in counters else Kind.GAUGE
             yield Point(at_s, known[service], metrics.setdefault(metric, metric), value, kind)
     except csv.Error as error:
@@ -367,12 +367,12 @@ def _spans(path: Path, known: dict[str, str]) -> Iterator[Span]:
 
 
 def known_at_s(told: Told) -> float:
-    """When anybody could first know of it."""
+    """Return when a record could first be received: a span's end time, otherwise its timestamp."""
     return told.end_s if isinstance(told, Span) else told.t
 
 
 def _by_end(spans: Iterable[Span], path: Path) -> Iterator[Span]:
-    """The spans in the order of their ends; those under way are held back, as the system did."""
+    """Reorder spans from start time to end time, as a live system would emit them."""
     under_way: list[tuple[float, int, Span]] = []
     size = 0
     for place, span in enumerate(spans):

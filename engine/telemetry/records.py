@@ -1,8 +1,7 @@
-"""What any system may tell of itself, one value a record: the common currency of all doors (pure).
+"""Protocol-independent record types for metrics, logs, spans and alerts. No I/O.
 
-A door turns its protocol into these and knows nothing else; what lies behind it, live windows and
-recordings alike, knows no protocol. Names in here are what the sender claims: the manifest decides
-at the window's entrance whether they mean anything.
+Each adapter converts its protocol to these types, and sliding windows and recordings use only these
+types. Service names in records are unverified; the sliding window checks them against the manifest.
 """
 
 from enum import StrEnum
@@ -10,52 +9,52 @@ from enum import StrEnum
 import msgspec
 
 MAX_NAME = 200
-"""Characters kept of a name of a service or span; a longer one is no name."""
+"""Maximum length of a service or span name."""
 MAX_SERIES = 1_000
-"""Characters that a metric's name may have with its labels: a bucket of an HTTP client has 200."""
+"""Maximum length of a metric name with its labels. An HTTP client's histogram bucket has about 200."""
 MAX_BODY = 4_096
-"""Characters kept of a log line."""
+"""Maximum number of characters kept of a log line."""
 
 
 class Kind(StrEnum):
-    """How the values of a metric follow each other."""
+    """The type of a metric: gauge, cumulative counter or delta counter."""
 
     GAUGE = "gauge"
-    """Each stands for itself."""
+    """Each value is an independent measurement."""
     COUNTER = "counter"
-    """Counted since a start; begins again at 0 with its process."""
+    """A cumulative count, which resets to 0 when its process restarts."""
     DELTA = "delta"
-    """Counted since the last one."""
+    """The count since the previous sample."""
 
 
 class SpanKind(StrEnum):
-    """What part a span has in a conversation, as OpenTelemetry tells them apart."""
+    """The role of a span, as defined by OpenTelemetry."""
 
     UNKNOWN = ""
-    """Its source does not say."""
+    """The source did not specify a kind."""
     INTERNAL = "internal"
     SERVER = "server"
-    """Answers a call."""
+    """Handles an incoming call."""
     CLIENT = "client"
-    """Makes a call and awaits the answer."""
+    """Makes a call and waits for the response."""
     PRODUCER = "producer"
-    """Leaves a message for others."""
+    """Sends a message for asynchronous processing."""
     CONSUMER = "consumer"
-    """Works on a message."""
+    """Processes a message."""
 
 
 class Point(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """One value of one metric."""
+    """One sample of one metric."""
 
     t: float
     """Unix seconds."""
     service: str
     metric: str
     value: float
-    """Finite."""
+    """The sample's value, which is always finite."""
     kind: Kind = Kind.GAUGE
     source: str = ""
-    """Tells replicas of a service apart that count the same metric; empty where nothing does."""
+    """Distinguishes the replicas that report the same metric. Empty if unknown."""
 
 
 class LogRecord(msgspec.Struct, frozen=True, gc=False):
@@ -64,7 +63,7 @@ class LogRecord(msgspec.Struct, frozen=True, gc=False):
     t: float
     service: str
     severity: str
-    """debug, info, warning, error or critical."""
+    """One of debug, info, warning, error and critical."""
     body: str
     trace_id: str = ""
     stack: str = ""
@@ -72,63 +71,63 @@ class LogRecord(msgspec.Struct, frozen=True, gc=False):
 
 
 class Span(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """One piece of work within a trace."""
+    """One operation within a trace."""
 
     t: float
-    """When it began."""
+    """Start time in Unix seconds."""
     service: str
     name: str
     trace_id: str
     span_id: str
     parent_id: str
-    """Empty at the root."""
+    """The parent span's ID. Empty for a root span."""
     duration_ms: float
     error: bool
     detail: str = ""
-    """What the span says of its error."""
+    """The span's error message."""
     kind: SpanKind = SpanKind.UNKNOWN
     peer: str = ""
-    """Where a caller found whom it called: ``host:port``."""
+    """For a client span, the called address as ``host:port``."""
     peer_names: tuple[str, ...] = ()
-    """What else a caller says of whom it called, the surest first."""
+    """For a client span, other names of the callee, most reliable first."""
     failed: bool | None = None
-    """Whether the call went wrong by its own protocol, where 404 is an answer; None: see ``error``."""
+    """Whether the protocol status is a failure (404 is not). If None, ``error`` applies."""
     reached: str = ""
-    """Where whoever answers was called: ``host:port``, as far as it says so itself."""
+    """For a server span, its own address as ``host:port``, if reported."""
 
     @property
     def end_s(self) -> float:
-        """When it ended: the first moment at which anybody can know of it."""
+        """End time in Unix seconds, which is the earliest time that the span can be received."""
         return self.t + self.duration_ms / 1_000
 
 
 class Alert(msgspec.Struct, frozen=True, gc=False):
-    """A page that went off, or was resolved, in another system."""
+    """A firing or resolved alert from an external system."""
 
     t: float
     service: str
     name: str
     firing: bool
     fingerprint: str
-    """The same for all messages about one alert."""
+    """Identifier shared by all notifications about the same alert."""
 
 
 Record = Point | LogRecord | Span | Alert
 
 
 class Batch(msgspec.Struct, frozen=True):
-    """What one message of a door held."""
+    """The records parsed from one request or poll."""
 
     records: tuple[Record, ...]
     rejected: int = 0
-    """Records that could not be used."""
+    """Number of records that were rejected."""
     why: str = ""
-    """Of the first of these."""
+    """The reason for the first rejection."""
     weight: int = 0
-    """What it took to read it, in usual records; 0 where that does not matter."""
+    """Parsing cost as an equivalent number of typical records, or 0 if it is not tracked."""
     strangers: tuple[Record, ...] = ()
-    """Of the rejected, those whose only fault is a name that no service has."""
+    """The records that were rejected only because their service is unknown."""
     unclear: tuple[str, ...] = ()
-    """Log lines that say nothing of how bad they are, the first ones."""
+    """The first few log lines that had no recognizable level."""
     warning: str = ""
     """What the user should know about records that were kept."""

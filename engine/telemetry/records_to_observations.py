@@ -1,8 +1,8 @@
-"""Records of a live fleet as observations again: the way back from a tape (pure).
+"""Conversion of a recording's records back to observations, for replay. No I/O.
 
-A recording that our own recorder cut holds what the agents saw, as points and lines. Told again as
-observations, it goes into a window, and the same brains that judged it live judge it in a replay.
-Releases are not in a recording's points: they come from its changes.
+A recording exported from a live instance stores the agents' observations as points and log lines.
+Converted back, they fill a sliding window, so that the same agent logic can run on them. Releases
+come from the recording's changes, not from its points.
 """
 
 import re
@@ -38,29 +38,29 @@ from engine.vocabulary import Generation, ServiceName, SignalKind
 MAX_LINKS = 4_096
 MAX_COUNT = float(1 << 53)
 SHARES = 1_000_000
-"""A used share is told again as so many parts of so many."""
+"""Denominator used to express a recorded usage share as integers."""
 LONG_AGO_MS = 1
 _OF_STATUS = frozenset({"healthy", "alert", "alive", RUN_AGE, WAITED})
 _LINK = re.compile(r'link_([a-z_]{1,40})\{caller="([^"{}]{0,200})"\}\Z')
 _COUNTERS = tuple(it for it in LinkSeen.__struct_fields__[3:] if it != "reason")
-"""In the order in which a reading takes them."""
+"""The link counter names, in the order of ``LinkSeen``'s arguments."""
 _KINDS = frozenset(str(kind) for kind in SignalKind if kind.is_bounded)
 
 
 def is_of_fleet(metric: str) -> bool:
-    """Whether a metric is one that only our own recorder writes: a link's counter."""
+    """Check whether a metric is a link counter, which only this project's recorder writes."""
     return metric.startswith("link_") and _LINK.match(metric) is not None
 
 
 def is_observation(metric: str) -> bool:
-    """Whether a recorded metric is told again as an observation, not as itself."""
+    """Check whether a recorded metric is replayed as an observation instead of a plain point."""
     kind = metric.removesuffix(USED_SHARE)
     is_level = kind in _KINDS and kind != metric
     return is_level or metric in _OF_STATUS or is_of_fleet(metric)
 
 
 class RecordsToObservations:
-    """Puts the points of one moment together; feed it records in order."""
+    """Combines records with the same timestamp into observations. Add records in time order."""
 
     def __init__(
         self,
@@ -69,28 +69,29 @@ class RecordsToObservations:
         *,
         is_rehearsal: bool = True,
     ) -> None:
-        """``fleet`` names its services: that one of them fails is no cause beyond repair.
+        """Create a converter. Failures of the services in ``fleet`` do not count as external causes.
 
-        What a rehearsal's services use is told with their status, that of others by itself.
+        With ``is_rehearsal`` (the demo fleet), resource usage is part of the status observation;
+        otherwise it is a separate observation.
         """
         self._is_rehearsal = is_rehearsal
         self._fleet = ServiceNames(fleet)
         self._line: LogSeen | None = None
-        """Lines of one kind and moment, while more of them may come."""
+        """The current group of identical log lines, while more may follow."""
         self._links: dict[tuple[str, str], tuple[int, dict[str, int]]] = {}
-        """By caller and callee, what has been told of the reading under way, and of when it is."""
+        """Timestamp and counters of the incomplete reading of each (caller, callee) link."""
         self._alive: dict[str, bool] = {}
         self._started_ms: dict[str, int] = {}
         self._waited_ms: dict[str, int] = {}
-        """For the health answer that comes next."""
+        """Response time for each service's next health check result."""
         self._uses: dict[str, dict[SignalKind, Use]] = {}
         self._status_ms: int | None = None
         self._changes = sorted(changes, key=lambda change: change.at_s)
         self.dropped = 0
-        """Points of links beyond ``MAX_LINKS``."""
+        """Number of link points dropped because of ``MAX_LINKS``."""
 
     def take(self, record: Point | LogRecord | Span) -> list[Observation]:
-        """What is complete now that ``record`` has come."""
+        """Process ``record`` and return the observations that it completes."""
         if isinstance(record, Span):
             return []
         at_ms = round(record.t * 1_000)
@@ -123,7 +124,7 @@ class RecordsToObservations:
         return found
 
     def _lines(self, at_ms: int, line: LogRecord) -> list[Observation]:
-        """The lines before this one, when it is another kind or moment."""
+        """Count a log line. If it starts a new group, return the previous group."""
         known = self._line
         if known is not None and (known.at_ms, known.service, known.level, known.template) == (
             *(at_ms, line.service),
@@ -131,14 +132,14 @@ class RecordsToObservations:
         ):
             self._line = replace(known, count=known.count + 1)
             return []
-        # A recording has no place for the cause, but a template keeps the words of it.
+        # Recordings do not store the cause, so derive it from the template again.
         sign = sign_of(line.body, self._fleet) if line.severity in UNEASY_LEVELS else None
         cause = sign.cause if sign is not None else ""
         self._line = LogSeen(at_ms, line.service, line.severity, line.body, 1, cause)
         return [known] if known is not None else []
 
     def _lines_until(self, at_ms: int) -> list[Observation]:
-        """What was logged before ``at_ms`` and was not told yet."""
+        """Return the pending group of log lines if it is older than ``at_ms``."""
         line = self._line
         if line is None or line.at_ms >= at_ms:
             return []
@@ -148,7 +149,7 @@ class RecordsToObservations:
     def _count(
         self, at_ms: int, link: tuple[str, str], counter: str, value: float
     ) -> list[Observation]:
-        """The link's last reading, when this point begins another one."""
+        """Store one link counter. If it starts a new reading, return the previous reading."""
         told_ms, counters = self._links.get(link, (at_ms, {}))
         found: list[Observation] = []
         if told_ms != at_ms:
@@ -162,7 +163,7 @@ class RecordsToObservations:
         return found
 
     def _status(self, at_ms: int) -> list[Observation]:
-        """The fleet's last status, when a point of another moment has come."""
+        """Return the pending fleet status once a point with a different timestamp arrives."""
         told_ms = self._status_ms
         if told_ms is None or told_ms == at_ms:
             return []
@@ -180,11 +181,11 @@ class RecordsToObservations:
         return [StatusSeen(told_ms, FleetStatus(services))]
 
     def _run(self, service: str) -> Generation:
-        """The current run as far as a recording tells of it: when it started, if that was of late."""
+        """Return the service's process instance. Only a recent start time is known from a recording."""
         return Generation(0, self._started_ms.get(service, LONG_AGO_MS), "")
 
     def _releases(self, service: str, now_ms: int) -> tuple[ReleaseChange, ...]:
-        """What went live, after what ran when the recording began."""
+        """Return a placeholder for the initial release, then the releases deployed up to ``now_ms``."""
         made = [
             ReleaseChange(change.ref, round(change.at_s * 1_000))
             for change in self._changes
@@ -194,7 +195,7 @@ class RecordsToObservations:
 
 
 def _whole(value: float) -> int:
-    """A count as it was told; what can be none is 0."""
+    """Convert a recorded value to a count. Negative and non-finite values become 0."""
     return round(min(max(value, 0.0), MAX_COUNT)) if isfinite(value) else 0
 
 

@@ -1,23 +1,25 @@
-"""Secrets and personal data leave a text at the entrance, before anybody can keep it (pure).
+"""Removal of secrets and personal data from text on ingestion, before it is stored. No I/O.
 
-What is secret is known by its form (a provider's prefix, a PEM block, a JWT), by the word in front
-of it (``password=``), or by its checksum (payment cards, IBANs). What merely looks random is left
-alone: trace ids, commit hashes, UUIDs, epoch seconds, version numbers and request paths are what
-diagnosis works with. Both errors are measured in ``tests/unit/telemetry/test_redaction.py``.
+Secrets are recognized by their format (a provider's prefix, a PEM block, a JWT), by a preceding
+name (``password=``) or by a checksum (payment cards, IBANs). Values that only look random are kept,
+because diagnosis needs trace IDs, commit hashes, UUIDs, timestamps, versions and request paths.
+False positives and false negatives are measured in ``tests/unit/telemetry/test_redaction.py``.
 """
 
 import re
 from collections.abc import Callable
 
 MAX_CHARACTERS = 16_384
-"""Text beyond this is cut before it is searched."""
+"""Text is truncated to this length before redaction."""
 
 _PEM = re.compile(
     r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL
 )
 _WEB_TOKEN = re.compile(r"(?<![\w-])(?P<head>[\w-]{11,}+)\.[\w-]{8,}+(?:\.[\w-]*+)?")
-"""What may hold a JSON Web Token (RFC 7519). Searched for by its first letters, a line of nothing but these
-would be gone through from each of them."""
+"""A token that may contain a JSON Web Token (RFC 7519).
+
+Searching for the ``eyJ`` prefix directly would rescan the line from every occurrence.
+"""
 _WEB_TOKEN_BEGINS = re.compile(r"\beyJ(?=[\w-]{8})")
 _TOKENS = re.compile(
     r"\b(?:"
@@ -76,7 +78,7 @@ _FLAGS = re.compile(r"(?i)\A(?:<[a-z]+>|\*+|\d{1,3}|[a-z]{1,3})\Z")
 
 
 def redact(text: str) -> str:
-    """``text`` without secrets and personal data: each is replaced by a word in angle brackets."""
+    """Return ``text`` with each secret or personal value replaced by a placeholder like ``<secret>``."""
     text = text[:MAX_CHARACTERS]
     if "PRIVATE KEY" in text:
         text = _PEM.sub("<secret>", text)
@@ -117,7 +119,7 @@ def _if(true: Callable[[str], bool], placeholder: str) -> Callable[[re.Match[str
 
 
 def _is_card(written: str) -> bool:
-    """Luhn's check (ISO/IEC 7812-1), and a first digit that an issuer has."""
+    """Check for a valid Luhn checksum (ISO/IEC 7812-1) and a card issuer's first digit."""
     digits = [int(c) for c in written if c.isdigit()]
     if digits[0] not in (2, 3, 4, 5, 6) or len(set(digits)) < 3:
         return False
@@ -126,7 +128,7 @@ def _is_card(written: str) -> bool:
 
 
 def _is_iban(written: str) -> bool:
-    """The check digits of ISO 13616."""
+    """Check the IBAN check digits (ISO 13616)."""
     plain = written.replace(" ", "")
     if not 15 <= len(plain) <= 34:
         return False

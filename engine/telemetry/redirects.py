@@ -1,4 +1,4 @@
-"""Which redirects stay within a site, and where a probe connects to follow them. No I/O."""
+"""Rules for which redirects a probe follows, and which address it connects to. No I/O."""
 
 import re
 from typing import NamedTuple
@@ -7,13 +7,13 @@ from urllib.parse import SplitResult, urljoin, urlsplit, urlunsplit
 from engine.host_names import is_address
 
 MAX_REDIRECTS = 8
-"""Sites need three or four: HTTPS, www, a language and a login page."""
+"""Maximum number of redirects. Sites need up to four: HTTPS, www, a language and a login page."""
 MAX_SHOWN_URL = 100
 _PORTS = {"http": 80, "https": 443}
 
 
 class Target(NamedTuple):
-    """Where a request goes."""
+    """The URL and Host header of a request."""
 
     url: str
     """The address to connect to, with the path."""
@@ -22,12 +22,12 @@ class Target(NamedTuple):
 
     @property
     def name(self) -> str:
-        """Return the host name that the server receives."""
+        """The host name that the server receives."""
         return (self.host.partition(":")[0] or urlsplit(self.url).hostname or "").lower()
 
     @property
     def public_url(self) -> str:
-        """Return the URL as a visitor would type it."""
+        """The URL as a visitor would type it."""
         parts = urlsplit(self.url)
         port = int(self.host.partition(":")[2] or port_of(parts))
         return urlunsplit(parts._replace(netloc=netloc_of(parts.scheme, self.name, port)))
@@ -53,8 +53,8 @@ def shown_url(url: str) -> str:
 def redirect_target(target: Target, location: str, aliases: tuple[str, ...] = ()) -> Target | None:
     """Return the request that follows a redirect to ``location``, or None if it leaves the site.
 
-    The site is the requested host name, with or without ``www.``, and its ``aliases``. A request that names
-    its host apart from its address keeps that address: the redirect cannot send it to another machine.
+    The site is the requested host name, with or without ``www.``, and its ``aliases``. A request
+    with a separate Host header keeps its address, so a redirect cannot send it to another machine.
     """
     here = urlsplit(target.url)
     try:

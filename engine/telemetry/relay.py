@@ -1,8 +1,8 @@
-"""One address for senders: what came there is copied to every agent, as it came (a shell).
+"""Relay that copies each request at the shared ingest endpoint to every agent, unchanged.
 
-The engine copies bytes and decides nothing: each agent decodes and judges for itself, and knows that it
-came this way (``engine.telemetry.provenance``). Copies travel over one Unix socket an agent, behind which
-so much waits and no more; what is too much is shed by rule and counted, alerts last of all.
+The engine only copies bytes. Each agent parses them independently and marks them as relayed
+(``engine.telemetry.provenance``). Each agent has one Unix socket and a bounded queue. When a queue
+fills, requests are shed by priority and counted; alerts are shed last.
 """
 
 import asyncio
@@ -18,9 +18,9 @@ from engine.telemetry.adapters.sent_request import ALERTS, MAX_BODY_BYTES, SentR
 from engine.telemetry.shedding import has_room
 
 MAX_WAITING_BYTES = 16 << 20
-"""For one agent; all share the same bytes, so that five slow agents cost no more than one."""
+"""Maximum queue size per agent. Queues share their frames, so five slow agents cost as much as one."""
 MAX_ALERTS = 1_000
-"""Messages about alerts that wait for one agent; the oldest are dropped and counted."""
+"""Maximum number of queued alert requests per agent. The oldest are dropped and counted."""
 RETRY_S = 0.25
 LENGTH_BYTES = 4
 MAX_FRAME_BYTES = MAX_BODY_BYTES + 1_024
@@ -30,11 +30,11 @@ _decode = msgspec.msgpack.Decoder(SentRequest).decode
 
 
 class Waiting:
-    """What waits for one agent, alerts first (pure)."""
+    """The queue of requests for one agent, with priority for alerts. No I/O."""
 
     def __init__(self) -> None:
         self.dropped: dict[str, int] = {}
-        """Requests that were shed, by the path they came to."""
+        """Number of shed requests, by URL path."""
         self._bytes = 0
         self._alerts: deque[bytes] = deque()
         self._others: deque[bytes] = deque()
@@ -43,7 +43,7 @@ class Waiting:
         return len(self._alerts) + len(self._others)
 
     def put(self, path: str, frame: bytes) -> None:
-        """Keep ``frame``, or shed it."""
+        """Queue ``frame``, or shed it if there is no room for its type."""
         if path == ALERTS:
             self._alerts.append(frame)
             if len(self._alerts) > MAX_ALERTS:
@@ -56,7 +56,7 @@ class Waiting:
             self._count(path)
 
     def take(self) -> bytes:
-        """The next one."""
+        """Remove and return the next frame, alerts first."""
         if self._alerts:
             return self._alerts.popleft()
         frame = self._others.popleft()
@@ -68,14 +68,14 @@ class Waiting:
 
 
 class Relay:
-    """Copies requests to all agents behind ``sockets``."""
+    """Copies requests to the agents that listen on ``sockets``."""
 
     def __init__(self, sockets: Sequence[Path]) -> None:
         self._lines = [(socket, Waiting(), asyncio.Event()) for socket in sockets]
 
     @property
     def dropped(self) -> dict[str, int]:
-        """Copies that were shed, by the path that the request came to."""
+        """Number of shed copies for all agents, by URL path."""
         found: dict[str, int] = {}
         for _, waiting, _ in self._lines:
             for path, count in waiting.dropped.items():
@@ -83,7 +83,7 @@ class Relay:
         return found
 
     def copy(self, sent: SentRequest) -> None:
-        """Have every agent get ``sent``."""
+        """Queue ``sent`` for every agent."""
         body = _encode(sent)
         frame = len(body).to_bytes(LENGTH_BYTES, "big") + body
         for _, waiting, is_there in self._lines:
@@ -91,7 +91,7 @@ class Relay:
             is_there.set()
 
     async def run(self) -> None:
-        """Bring what waits to the agents, until cancelled."""
+        """Send queued requests to the agents, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             for line in self._lines:
                 tasks.create_task(self._serve(*line))
@@ -103,7 +103,7 @@ class Relay:
                 with socket_name(socket) as name:
                     _, writer = await asyncio.open_unix_connection(name)
             except OSError:
-                await asyncio.sleep(RETRY_S)  # The agent starts, or is being replaced.
+                await asyncio.sleep(RETRY_S)  # The agent is starting or being replaced.
                 continue
             try:
                 while True:
@@ -115,7 +115,7 @@ class Relay:
                     is_there.clear()
                     await is_there.wait()
             except OSError:
-                pass  # It has ended: its successor gets what it did not.
+                pass  # The agent exited. Its successor gets the unsent frames.
             finally:
                 writer.transport.abort()
 
@@ -124,9 +124,9 @@ class Relay:
 async def relayed(
     socket: Path, take: Callable[[SentRequest], Awaitable[None]]
 ) -> AsyncGenerator[None]:
-    """Hand what the relay brings to ``socket`` to ``take``, while the block lasts.
+    """Listen on ``socket`` during the context, and pass each relayed request to ``take``.
 
-    While ``take`` waits nothing more is read: then the relay sheds, by its rule.
+    Nothing is read while ``take`` is blocked, so the relay's queue fills and it sheds load.
     """
     talking: set[asyncio.WriteTransport] = set()
 

@@ -1,7 +1,7 @@
-"""One series for a service whose processes each count for themselves: the sum of their increases (pure).
+"""Merging of replicas' counters into one series per service, by summing their increases. No I/O.
 
-Replicas send the same counter, each its own total. Taken for one series it would jump between them,
-and neither a rate nor a fault could be seen in it.
+Each replica reports its own total. Treated as one series, the values would jump between replicas
+and hide both rates and faults.
 """
 
 from collections.abc import Sequence
@@ -11,26 +11,26 @@ import msgspec
 from engine.telemetry.records import Kind, Point
 
 MAX_SERIES = 100_000
-"""Series of processes that are followed; beyond them a point stays as it came, and is counted."""
+"""Maximum number of per-process series. Further points are passed through unchanged and counted."""
 ENDED_S = 900.0
-"""A process that has said nothing for this long is forgotten when there are too many."""
+"""At the series limit, processes without samples for this long are dropped."""
 
 
 class ReplicaSums:
-    """Adds up the counters of replicas; a service with one process keeps its own numbers."""
+    """Sums the counters of a service's replicas. A single process's values are unchanged."""
 
     def __init__(self) -> None:
         self.dropped = 0
-        """Points that were not added up because there are too many series."""
+        """Number of points that were not summed because of ``MAX_SERIES``."""
         self._totals: dict[tuple[str, str], tuple[float, float]] = {}
-        """By service and metric, up to when and how much was counted."""
+        """Latest timestamp and total, by service and metric."""
         self._last: dict[tuple[str, str, str], tuple[float, float]] = {}
-        """By service, metric and process, when it last said how much."""
+        """Latest timestamp and value, by service, metric and process."""
         self._since_s: dict[tuple[str, str], float] = {}
-        """By service and process, when it was first heard."""
+        """Time of the first sample, by service and process."""
 
     def summed(self, points: Sequence[Point]) -> list[Point]:
-        """The same points by time, each counter and increase as its service's total."""
+        """Return the points sorted by time, with counters and deltas replaced by the service's total."""
         return [self._summed(point) for point in sorted(points, key=lambda point: point.t)]
 
     def _summed(self, point: Point) -> Point:
@@ -51,14 +51,14 @@ class ReplicaSums:
         elif last is not None:
             total += point.value - last[1] if point.value >= last[1] else point.value
         elif since_s < point.t:
-            # A process that is known begins a series: with its first failure, for example.
+            # A new series of a known process, such as its first error, counts from 0.
             total += point.value
         at_s = max(at_s, point.t)
         self._totals[point.service, point.metric] = (at_s, total)
         return msgspec.structs.replace(point, t=at_s, value=total, source="")
 
     def _added(self, point: Point) -> Point:
-        """An increase as the total that it leads to: only totals can be told again at any pace."""
+        """Convert a delta to a cumulative counter, which can be resampled at any interval."""
         key = (point.service, point.metric)
         if key not in self._totals and len(self._totals) >= MAX_SERIES:
             self.dropped += 1

@@ -1,20 +1,21 @@
-"""What is observed of a fleet, one value an observation, and the metric names it is read from.
+"""Observation types for a fleet, and the names of the metrics they are read from.
 
-The proxies' Prometheus text carries, for each link::
+A proxy's Prometheus endpoint has these metrics for each link, labelled with ``caller`` and ``callee``:
 
-    link_requests_total{caller="orders",callee="payments"}            answered or failed requests
-    link_errors_total{caller,callee}          of these: 5xx, refused, reset, timed out
-    link_latency_seconds_bucket{caller,callee,le}   cumulative histogram; an le equal to the
-                                              objective's latency in seconds (1.0), and +Inf
-    link_latency_seconds_sum{caller,callee}   seconds spent in all of them (optional)
-    link_connections_total{caller,callee}     connections opened (TCP links)
-    link_connect_failures_total{caller,callee}      not opened: refused, reset or timed out
-    link_asked_bytes_total{caller,callee}     bytes on the way there (optional)
-    link_answered_bytes_total{caller,callee}  bytes on the way back (optional)
+- ``link_requests_total``: completed or failed requests.
+- ``link_errors_total``: requests that got a 5xx or were refused, reset or timed out.
+- ``link_latency_seconds_bucket``: cumulative histogram, with an ``le`` equal to the SLO's latency
+  in seconds (1.0), and +Inf.
+- ``link_latency_seconds_sum``: total seconds spent in requests (optional).
+- ``link_connections_total``: connections opened (TCP links).
+- ``link_connect_failures_total``: connections that were refused, reset or timed out.
+- ``link_asked_bytes_total``: bytes sent to the callee (optional).
+- ``link_answered_bytes_total``: bytes received from the callee (optional).
 
-Connections are counted on every link, but only where no requests are do they say how it goes.
-Each service's own text has ``service_requests_total``, ``service_errors_total``,
-``service_info{release}`` and ``process_start_time_seconds``. Nothing else is read.
+Connections are counted on every link, but indicate health only on links without request counts.
+Each service's own endpoint has ``service_requests_total``, ``service_errors_total``,
+``service_latency_seconds_sum``, ``service_info{release}`` and ``process_start_time_seconds``. Other
+metrics are ignored.
 """
 
 from enum import StrEnum
@@ -56,24 +57,24 @@ SERVICE_METRICS = frozenset(
 
 
 USERS = "users"
-"""Who asks for the page that the promise to users is about: each agent does, as one of them."""
+"""The caller name under which the agents' probe requests are counted."""
 
 
 class HealthAnswer(StrEnum):
-    """What came of asking a service whether it is well."""
+    """The result of a health check."""
 
     WELL = "well"
-    """200."""
+    """The check succeeded."""
     UNWELL = "unwell"
     """The service responded, but with an error status, a report that it is down, or a TLS failure."""
     REFUSED = "refused"
-    """Nobody accepts the connection."""
+    """The connection was refused."""
     SILENT = "silent"
-    """No answer in time."""
+    """The check timed out."""
 
 
 class LinkSeen(msgspec.Struct, frozen=True, gc=False):
-    """A link's counters, as its proxy has counted them since it started."""
+    """A link's cumulative counters since its proxy started."""
 
     at_ms: int
     caller: str
@@ -81,21 +82,21 @@ class LinkSeen(msgspec.Struct, frozen=True, gc=False):
     requests: int = 0
     errors: int = 0
     late: int = 0
-    """Requests slower than the objective allows."""
+    """Number of requests slower than the SLO allows."""
     busy_ms: int = 0
-    """Time spent in all requests; 0 where the proxy does not say."""
+    """Total time spent in requests, or 0 if the proxy does not report it."""
     connections: int = 0
     connect_failures: int = 0
     asked_bytes: int = 0
     answered_bytes: int = 0
     lag_ms: int = 0
-    """How much earlier than ``at_ms`` this was so: telemetry that is sent in batches comes late."""
+    """Age of the data at ``at_ms``. Telemetry that is sent in batches arrives late."""
     reason: str = ""
-    """Why the probe's latest request failed, as ``engine.telemetry.probe_failures`` names it."""
+    """Why the probe's latest request failed, as defined in ``engine.telemetry.probe_failures``."""
 
 
 class ServiceSeen(msgspec.Struct, frozen=True, gc=False):
-    """What a service says of itself."""
+    """The counters and release that a service reports about itself."""
 
     at_ms: int
     service: str
@@ -104,30 +105,30 @@ class ServiceSeen(msgspec.Struct, frozen=True, gc=False):
     release: str
     started_ms: int
     busy_ms: int = 0
-    """Time spent in all requests, by its own clock; 0 where it does not say."""
+    """Total time spent in requests as measured by the service, or 0 if it is not reported."""
 
 
 class HealthSeen(msgspec.Struct, frozen=True, gc=False):
-    """What came of one health question."""
+    """The result of one health check of a service."""
 
     at_ms: int
     service: str
     answer: HealthAnswer
     took_ms: int = 0
-    """How long the answer was awaited; 0 where nobody says."""
+    """Response time, or 0 if unknown."""
     reason: str = ""
-    """Why the check failed, as ``engine.telemetry.probe_failures`` names it."""
+    """Why the check failed, as defined in ``engine.telemetry.probe_failures``."""
 
 
 class StatusSeen(msgspec.Struct, frozen=True):
-    """What the orchestrator says of all services."""
+    """The status of all services, as reported by their orchestrator."""
 
     at_ms: int
     status: FleetStatus
 
 
 class LogSeen(msgspec.Struct, frozen=True, gc=False):
-    """How often one template stood in a service's log since the last look."""
+    """The number of lines with one template in a service's log since the last poll."""
 
     at_ms: int
     service: str
@@ -135,43 +136,43 @@ class LogSeen(msgspec.Struct, frozen=True, gc=False):
     template: str
     count: int
     cause: str = ""
-    """What such a line tells that only people can mend; empty for everything else."""
+    """ID of the known cause that these lines report, or empty."""
     relayed: bool = False
     """Whether the line came through the relay."""
 
 
 class AlertSeen(msgspec.Struct, frozen=True, gc=False):
-    """Another system's alert about a service fires, or has ended."""
+    """A firing or resolved alert about a service, from an external system."""
 
     at_ms: int
     service: str
     fingerprint: str
-    """The same for everything that is said of one alert."""
+    """Identifier shared by all notifications about the same alert."""
     firing: bool
     relayed: bool = False
-    """Whether it came through the relay."""
+    """Whether the alert came through the relay."""
     heard_ms: int = 0
-    """When that was said; 0 where only ``at_ms`` is known, since when it is so."""
+    """When the notification arrived, or 0 if only the time of the state change (``at_ms``) is known."""
     name: str = ""
-    """As whoever wrote its rule calls it: for people to read, and for nothing else."""
+    """The alert rule's name, used only for display."""
 
 
 class LevelSeen(msgspec.Struct, frozen=True, gc=False):
-    """How much of something bounded a service uses."""
+    """A service's usage of a limited resource."""
 
     at_ms: int
     service: str
     kind: SignalKind
     share: float
-    """Of all there is."""
+    """Usage as a share of the limit."""
     relayed: bool = False
-    """Whether it came through the relay."""
+    """Whether the sample came through the relay."""
 
 
 class Relayed(msgspec.Struct, frozen=True, gc=False):
-    """What is counted on a link came, at least in part, through the relay of all senders.
+    """Marks a link's counts as based, at least in part, on telemetry from the relay.
 
-    Without names: some metrics or spans did, whoever they are about.
+    With empty names, it means that some metrics or spans of any service were relayed.
     """
 
     at_ms: int
@@ -180,11 +181,11 @@ class Relayed(msgspec.Struct, frozen=True, gc=False):
 
 
 class Missed(msgspec.Struct, frozen=True, gc=False):
-    """A scrape that brought nothing: the gap is seen, not guessed over."""
+    """A scrape or check that returned no data, recorded so that the gap is explicit."""
 
     at_ms: int
     source: str
-    """``links``, ``status``, ``metrics`` or ``health``."""
+    """The source that failed, such as ``links``, ``status``, ``metrics`` or ``health``."""
 
 
 Observation = (
@@ -201,10 +202,10 @@ Observation = (
 
 
 def unanswered(service: str) -> str:
-    """What a ``Missed`` calls the health question to a service that has never been answered well."""
+    """Return the ``Missed`` source name for a service's health check that has never succeeded."""
     return f"health of {service}"
 
 
 def unkept(service: str) -> str:
-    """The same of the promise to users that ``service`` keeps."""
+    """Return the ``Missed`` source name for a service's probe that has never succeeded."""
     return f"promise of {service}"

@@ -1,4 +1,4 @@
-"""What senders of telemetry show: a token of their own, or the one that is made for the run."""
+"""Bearer tokens for the ingest endpoint, either supplied by the user or generated."""
 
 import os
 from pathlib import Path
@@ -12,13 +12,13 @@ __all__ = ["agent_token", "sender_token"]
 
 
 def sender_token(paths: RunPaths, file: str = "", variable: str = "") -> str:
-    """The token in the environment's ``variable`` or in ``file``; else the run's own.
+    """Return the ingest token from the environment ``variable`` or ``file``, or else a generated one.
 
-    A file that does not exist yet is made. Either outlives the run, so that no sender has to be told
-    anew. Whoever looks into the run's folder finds the same token there.
+    A missing file is created. A token from a variable or file outlives the data directory, so
+    senders need no reconfiguration. It is also copied into the data directory.
 
     Raises:
-        Malformed: the variable is not set, the file is not private, or there is no token in it.
+        Malformed: The variable is not set, the file is not private, or the token is invalid.
     """
     if not (file or variable):
         return load_or_create_token(paths.door_token)
@@ -29,10 +29,10 @@ def sender_token(paths: RunPaths, file: str = "", variable: str = "") -> str:
 
 
 def agent_token(paths: RunPaths, agent: str) -> str:
-    """Return the token that makes telemetry at the port of ``agent`` count as first-hand.
+    """Return the token for the port of ``agent``. Telemetry sent with it counts as direct, not relayed.
 
     Raises:
-        Malformed: the token file is not private, or has no token in it.
+        Malformed: The token file is not private or contains no token.
     """
     return load_or_create_token(paths.secrets / f"ingest-{agent}.token")
 

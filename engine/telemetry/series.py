@@ -1,7 +1,7 @@
-"""Counters over time (pure): a bounded series of readings, and the habit learnt from it.
+"""A bounded series of a link's counter readings, and the baseline learned from it. No I/O.
 
-A counter may start again from 0 with its process; increments are what is kept (as Prometheus'
-``increase`` does), so a reset never looks like a drop or a burst.
+A counter resets to 0 when its process restarts. Only increases are stored, as in Prometheus'
+``increase``, so a reset never looks like a drop or a burst.
 """
 
 from bisect import bisect_left, bisect_right
@@ -13,24 +13,27 @@ import msgspec
 from engine.telemetry.samples import LinkSeen
 
 SPAN_MS = 120_000
-"""How far back readings are kept."""
+"""How long readings are kept."""
 LEAST_POINTS = 4
-"""The newest readings are kept however old they are: a page of one's own is asked once a minute or less."""
+"""Number of readings kept regardless of age, because a probe may run only once a minute or less."""
 MAX_POINTS = 256
-"""Readings kept for one series at most, however fast they come."""
+"""Maximum number of readings per series."""
 HABIT_DELAY_MS = 15_000
-"""An increment becomes habit only when it is this old: what is judged now is not yet habit."""
+"""Age at which data enters the baseline, so that the data being evaluated is not part of it."""
 HABIT_HALF_LIFE_MS = 600_000
 EXCUSED_SHARE = 0.8
-"""Of the calls to a shop that was well, 73 % were late over five seconds while fifteen agents started on the one
-processor that it had."""
+"""Share of slow calls that is tolerated while the machine is starved of CPU.
+
+On the healthy demo shop, 73 % of calls were slow for five seconds while fifteen agents started on
+its only CPU.
+"""
 PRIOR_REQUESTS = 200.0
 PRIOR_SHARE = 0.005
-"""Before anything is learnt, a link is expected to fail one request in two hundred."""
+"""Prior error share of a link without history: one request in 200."""
 
 
 class Counts(msgspec.Struct, frozen=True, gc=False):
-    """Increments of a link's counters over some time."""
+    """The increases of a link's counters over an interval."""
 
     span_ms: int = 0
     requests: int = 0
@@ -44,20 +47,20 @@ class Counts(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def failures(self) -> int:
-        """Failed requests, or connections where the link is none of requests.
+        """Number of failed requests, or of failed connections on a link without request counts.
 
-        A refused connection fails a request too: the larger number counts both once.
+        A refused connection also fails a request, so the maximum avoids counting it twice.
         """
         return max(self.errors, self.connect_failures)
 
     @property
     def attempts(self) -> int:
-        """Requests, or connections where the link is none of requests."""
+        """Number of requests, or of connection attempts on a link without request counts."""
         return max(self.requests, self.connections + self.connect_failures, self.errors)
 
 
 class Step(msgspec.Struct, frozen=True, gc=False):
-    """The increments between two readings that follow each other."""
+    """The counter increases between two consecutive readings."""
 
     begin_ms: int
     end_ms: int
@@ -65,10 +68,10 @@ class Step(msgspec.Struct, frozen=True, gc=False):
 
 
 class Habit:
-    """What is normal for one link: learnt slowly, late, and with bounded steps.
+    """The baseline error rate, latency and traffic of one link, as slow moving averages.
 
-    An increment far off the habit is clipped before it is learnt (winsorised), so that a minute
-    of failure does not become normal; a habit that really changes is followed in minutes.
+    Outliers are clipped before they are learned (winsorised), so a minute of failure does not
+    become normal. A real change is followed within minutes.
     """
 
     def __init__(self) -> None:
@@ -81,32 +84,32 @@ class Habit:
 
     @property
     def error_share(self) -> float:
-        """Share of requests that usually fail."""
+        """Baseline share of failed requests."""
         return self.errors / self.requests
 
     @property
     def late_share(self) -> float:
-        """Share of requests that are usually late."""
+        """Baseline share of slow requests."""
         return self.late / self.requests
 
     @property
     def mean_ms(self) -> float | None:
-        """How long a request usually takes; None before it is known."""
+        """Baseline mean latency, or None until 20 requests have been timed."""
         return self.busy_ms / self.timed_requests if self.timed_requests >= 20 else None
 
     def mean_of(self, least: float) -> float | None:
-        """The same once it is known of ``least`` requests."""
+        """Return the baseline mean latency, or None until ``least`` requests have been timed."""
         return self.busy_ms / self.timed_requests if self.timed_requests >= least else None
 
     @property
     def per_second(self) -> float:
-        """Requests that usually come in a second."""
+        """Baseline number of requests per second."""
         return (self.requests - PRIOR_REQUESTS) * 1_000 / self.learnt_ms if self.learnt_ms else 0.0
 
     def learn(self, counts: Counts) -> None:
-        """Take one increment in."""
+        """Update the baseline with one interval's counts."""
         keep = 0.5 ** (counts.span_ms / HABIT_HALF_LIFE_MS)
-        # The prior does not fade: a quiet link is still expected to be nearly free of errors.
+        # The prior does not decay, so an idle link is still expected to have almost no errors.
         attempts = counts.attempts
         most_errors = attempts * min(1.0, 2 * self.error_share + 0.01)
         most_late = attempts * min(1.0, 2 * self.late_share + 0.01)
@@ -123,15 +126,15 @@ class Habit:
 
 
 class LinkSeries:
-    """The readings of one link over the last two minutes, and its habit."""
+    """The last two minutes of one link's readings, and its baseline."""
 
     def __init__(self) -> None:
         self.habit = Habit()
         self.resets = 0
         self.lag_ms = 0
-        """How much earlier than its readings say this was so (``LinkSeen.lag_ms``)."""
+        """Age of the data at the time of each reading (``LinkSeen.lag_ms``)."""
         self.excuses_lateness = False
-        """Whether nobody on this machine had enough of a processor of late (``own_time``)."""
+        """Whether this machine was recently starved of CPU (``own_time``)."""
         self._times: deque[int] = deque()
         self._totals: deque[tuple[int, ...]] = deque()
         self._last_raw: tuple[int, ...] = ()
@@ -142,17 +145,17 @@ class LinkSeries:
 
     @property
     def last_ms(self) -> int | None:
-        """When the newest reading was taken."""
+        """Time of the newest reading."""
         return self._times[-1] if self._times else None
 
     @property
     def first_ms(self) -> int | None:
-        """When the oldest reading kept was taken."""
+        """Time of the oldest stored reading."""
         return self._times[0] if self._times else None
 
     @property
     def newest(self) -> Step | None:
-        """The newest increments; None before the second reading."""
+        """The latest interval, or None before the second reading."""
         last = len(self._times) - 1
         if last < 1:
             return None
@@ -160,21 +163,21 @@ class LinkSeries:
 
     @property
     def carries_requests(self) -> bool:
-        """Whether requests are counted here; else only connections, which a pool keeps for ever."""
+        """Whether the link counts requests, not only connections (which a pool can keep indefinitely)."""
         return bool(self._last_raw) and self._last_raw[0] > 0
 
     @property
     def late_share(self) -> float:
-        """Share of requests that may be late though nothing is wrong with the callee."""
+        """Share of requests that may be slow while the callee is healthy."""
         usual = self.habit.late_share
         return max(EXCUSED_SHARE, usual) if self.excuses_lateness else usual
 
     def failures(self, counts: Counts) -> int:
-        """Failures of ``counts`` that speak against the callee: where lateness is excused, only the quick ones."""
+        """Return the failures attributed to the callee. Under CPU starvation, slow ones are excluded."""
         return max(0, counts.failures - counts.late) if self.excuses_lateness else counts.failures
 
     def add(self, seen: LinkSeen) -> bool:
-        """Take one reading in; False when it is not newer than the last one."""
+        """Add one reading. Return False if it is not newer than the last one."""
         if self._times and seen.at_ms <= self._times[-1]:
             return False
         raw = (
@@ -207,22 +210,23 @@ class LinkSeries:
         return True
 
     def _learn(self, now_ms: int) -> None:
-        """Fold what has become old enough into the habit."""
+        """Add the intervals older than ``HABIT_DELAY_MS`` to the baseline."""
         for step in self.steps(self._folded_to_ms, now_ms - HABIT_DELAY_MS):
             self.habit.learn(step.counts)
             self._folded_to_ms = step.end_ms
 
     def counts(self, from_ms: int, to_ms: int) -> Counts:
-        """Increments between the first and the last reading inside ``from_ms..to_ms``.
+        """Return the increases between the first and last readings within ``from_ms..to_ms``.
 
-        Nothing that may lie outside is counted, so a gap at an edge costs evidence, not truth.
+        Intervals that cross a boundary are omitted, so the result may undercount but never includes
+        outside data.
         """
         first = bisect_left(self._times, from_ms)
         last = bisect_right(self._times, to_ms) - 1
         return self._between(first, last) if last > first else Counts()
 
     def steps(self, from_ms: int, to_ms: int) -> list[Step]:
-        """The increments between neighbouring readings inside ``from_ms..to_ms``."""
+        """Return the intervals between consecutive readings within ``from_ms..to_ms``."""
         first = bisect_left(self._times, from_ms)
         last = bisect_right(self._times, to_ms) - 1
         return [

@@ -1,7 +1,7 @@
-"""Names as telemetry spells them, matched to the services of the manifest (pure).
+"""Matching of the names in telemetry to the services of the manifest. No I/O.
 
-``OrderService``, ``order_service`` and ``order.service`` are ``order-service``. What could mean two
-services is nobody's name: a wrong guess would blame, and perhaps restart, the wrong one.
+``OrderService``, ``order_service`` and ``order.service`` all match ``order-service``. An ambiguous
+name matches nothing, because a wrong guess could blame and restart the wrong service.
 """
 
 import re
@@ -14,26 +14,28 @@ from engine.telemetry.environments import EnvironmentFilter
 from engine.vocabulary import ServiceName
 
 MAX_CACHED = 2_048
-"""Spellings remembered; when there are more, all are forgotten and looked up anew."""
+"""Maximum number of cached lookups. At the limit the cache is cleared."""
 MOST_CHARACTERS = 1_024
-"""Of a text that may name a service; a host's name has 253."""
+"""Maximum length of a text to match. A host name has at most 253 characters."""
 MOST_PARTS = 4
-"""Of a path that are looked at: a registry, its groups and an image are four."""
+"""Maximum number of path segments examined: enough for a registry, its groups and an image."""
 MOST_DOMAINS = 64
-"""In which services of the fleet answer."""
+"""Maximum number of DNS domains that are remembered as the fleet's."""
 MAX_NAMESPACE = 63
 MOST_NAMED = 8
-"""Names that are said of a fleet in one sentence; of others their number."""
+"""Maximum number of service names listed in a message. The rest are given as a count."""
 _RUN = tuple(
     re.compile(rf"[-_.]{form}\Z")
     for form in (
-        r"\d{1,5}",  # of a StatefulSet, of Docker Compose
-        r"(?=[a-z]*\d)[b-df-hj-np-tv-xz\d]{5}",  # of a DaemonSet, of a Job
-        r"(?=[a-z]*\d|[a-z]{8})[b-df-hj-np-tv-xz\d]{4,10}-[a-z\d]{5}",  # of a Deployment
+        r"\d{1,5}",  # StatefulSet or Docker Compose
+        r"(?=[a-z]*\d)[b-df-hj-np-tv-xz\d]{5}",  # DaemonSet or Job
+        r"(?=[a-z]*\d|[a-z]{8})[b-df-hj-np-tv-xz\d]{4,10}-[a-z\d]{5}",  # Deployment
     )
 )
-"""What is written behind a service's name to tell its runs apart. Kubernetes draws it from letters
-that make no words; a word there is another service's name."""
+"""Suffixes that distinguish the instances of a service.
+
+Kubernetes generates them from letters that cannot form words, so a real word indicates a different service.
+"""
 
 _COMPOSE = re.compile(
     r"(?P<project>[a-z\d]+)(?P<sign>[-_])(?P<service>[a-z\d_-]+)(?P=sign)\d{1,5}\Z"
@@ -41,26 +43,26 @@ _COMPOSE = re.compile(
 
 
 class Named(Protocol):
-    """A service as a manifest has it."""
+    """A manifest service with its name and aliases."""
 
     @property
     def name(self) -> str:
-        """What it is called here."""
+        """The service's name in the manifest."""
         ...
 
     @property
     def aliases(self) -> tuple[str, ...]:
-        """What it is called elsewhere."""
+        """Other names under which the service appears in telemetry."""
         ...
 
 
 class ServiceNames:
-    """The services of a fleet, by any spelling of their names."""
+    """Looks up a fleet's services by any spelling of their names or aliases."""
 
     def __init__(
         self, names: Iterable[str], aliases: Iterable[tuple[str, Iterable[str]]] = ()
     ) -> None:
-        """Know each of ``names``, and by service whatever else it is called: a name goes before an alias."""
+        """Index ``names`` and each service's ``aliases``. A name takes precedence over an alias."""
         self._exact = {name: ServiceName(name) for name in names}
         self._loose: dict[str, ServiceName | None] = {}
         for name in self._exact.values():
@@ -85,12 +87,12 @@ class ServiceNames:
 
     @classmethod
     def of(cls, services: Iterable[Named]) -> "ServiceNames":
-        """The ``services`` of a manifest, by their names and aliases."""
+        """Build the index from a manifest's services."""
         known = tuple(services)
         return cls((it.name for it in known), ((it.name, it.aliases) for it in known))
 
     def match(self, text: str) -> ServiceName | None:
-        """The service that ``text`` names: as it stands, else but for case and signs."""
+        """Return the service that ``text`` names, exactly or ignoring case and punctuation."""
         exact = self._exact.get(text)
         if exact is not None:
             return exact
@@ -98,15 +100,16 @@ class ServiceNames:
             return None
         try:
             return self._cached[text]
-        except KeyError:  # Asked for first, it could be gone: requests are read on other threads.
+        except KeyError:  # No prior membership test: another thread may clear the cache in between.
             _make_room(self._cached)
             found = self._cached[text] = self._loose.get(_plain(text))
             return found
 
     def note_host(self, host: str, service: str = "") -> None:
-        """``service`` answers at ``host``: if it has its own name there, the others have theirs beside it.
+        """Record the domain of ``host`` as the fleet's, so that other services' names match in it too.
 
-        So they have beside a host that is the fleet's for certain, whoever answers there.
+        With ``service``, the host's first label must be that service's name. Without it, the host
+        is trusted to belong to the fleet.
         """
         domain = domain_of(host)
         is_known = not domain or bool(own_label(host, self._domains))
@@ -124,7 +127,7 @@ class ServiceNames:
     def qualify(self, text: str, namespace: str) -> str:
         """Return ``text``, or ``text@namespace`` for a workload that only shares a service's name.
 
-        The qualified name matches no service, so the telemetry of staging is not taken for production's.
+        The qualified name matches no service, so staging telemetry is not mistaken for production's.
         """
         name = self.match(text)
         own = self._namespaces.get(name, namespace) if name else namespace
@@ -136,10 +139,10 @@ class ServiceNames:
         return self.environments.warning(name, labels) if name else ""
 
     def match_host(self, host: str) -> ServiceName | None:
-        """The service behind a DNS name: the whole of it, else its first label in a domain of the fleet's.
+        """Return the service for a DNS name: by the whole name, or by its first label in a fleet domain.
 
-        ``pricing.shop.svc.cluster.local`` is ``pricing``; an IP address is nobody's name, and
-        ``pricing.example.com`` a stranger's, unless another service answers in ``example.com``.
+        ``pricing.shop.svc.cluster.local`` matches ``pricing``. An IP address matches nothing.
+        ``pricing.example.com`` matches only if another service is known in ``example.com``.
         """
         if len(host) > MOST_CHARACTERS:
             return None
@@ -153,9 +156,9 @@ class ServiceNames:
             return found
 
     def match_place(self, text: str) -> ServiceName | None:
-        """The service that a run, an address or a path belongs to, where it can be only one.
+        """Return the service that an instance name, address or path refers to, if it is unambiguous.
 
-        ``orders-7d9f6c5b8-x2x4z``, ``http://orders:8080/health`` and ``shop/orders`` are ``orders``.
+        ``orders-7d9f6c5b8-x2x4z``, ``http://orders:8080/health`` and ``shop/orders`` all match ``orders``.
         """
         if len(text) > MOST_CHARACTERS:
             return None
@@ -173,26 +176,26 @@ class ServiceNames:
         return next((name for name in names if name is not None), None) or self._of_project(run)
 
     def _of_project(self, run: str) -> ServiceName | None:
-        """The service in ``project-service-1``, as Docker Compose calls containers."""
+        """Return the service in a Docker Compose container name such as ``project-service-1``."""
         form = _COMPOSE.match(run)
         if form is None or self.match(form["project"]) is not None:
             return None
         return self.match(form["service"])
 
     def __str__(self) -> str:
-        """The fleet's names as a sentence lists them, the first ``MOST_NAMED``."""
+        """Return the first ``MOST_NAMED`` service names and the number of the rest, for messages."""
         more = len(self._listed) - MOST_NAMED
         listed = ", ".join(self._listed[:MOST_NAMED])
         return f"{listed} and {more} more" if more > 0 else listed
 
 
 def _plain(name: str) -> str:
-    """Letters and digits alone, without case and accents."""
+    """Reduce a name to lower-case letters and digits, without accents."""
     return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name.casefold())))
 
 
 def _of_one(pairs: Iterable[tuple[str, ServiceName]]) -> dict[str, ServiceName]:
-    """What is said of one service alone."""
+    """Return the mapping of texts to services, omitting texts that map to several."""
     found: dict[str, set[ServiceName]] = {}
     for text, name in pairs:
         found.setdefault(text, set()).add(name)

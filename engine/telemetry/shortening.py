@@ -1,8 +1,8 @@
-"""Long texts made short where they say least (pure).
+"""Truncation of long text that keeps the most informative parts. No I/O.
 
-Of a log line the end says most: after time, process and wrappers comes what went wrong, and then where. So
-a line that is too long first loses what stands before that, then its middle, and its end only as a last
-resort. What remains depends on the line's constant parts alone: lines of one kind stay one template.
+In a log line the error and its location come last, after the time, process and wrappers. A long
+line therefore loses its prefix first, then its middle, and its end only as a last resort. The
+result depends only on the line's constant parts, so similar lines keep the same template.
 """
 
 import re
@@ -11,42 +11,41 @@ __all__ = ["in_the_middle", "is_handed_on", "line_within", "plainly"]
 
 CUT = "…"
 _HEAD = re.compile(
-    # Times, numbers, ids and levels, in whatever brackets: what loggers put before their words.
+    # Logger prefixes: times, numbers, IDs and levels, in any brackets.
     r"^(?:[\W_]*(?:<(?:time|number|id|hex|address)>|(?i:emerg|alert|crit(?:ical)?|error|warn(?:ing)?|notice|info))"
     r"(?=[\W_]|$))+[\W_]*"
 )
 _WRAPPER = re.compile(r"^[^:<>]{1,40}: +[^\w<]{0,2}(?=[\w<])")
-"""``FastCGI sent in stderr: "PHP message: ``: who hands on what another one said."""
+"""The prefix of a forwarded message, such as ``FastCGI sent in stderr: "PHP message: ``."""
 _PLACE = re.compile(
     r"\b(?:in|at|on|File) [\w<>./-]{1,60}(?::| on line |, line |\()<number>[:<>\w)]{0,20}"
     r"|\([\w.-]{1,60}:<number>\)"
 )
-"""Where in the source it went wrong, once numbers are typed."""
+"""A source code location in a masked line."""
 _FAILURE = re.compile(r"[A-Z]\w{2,80}(?:Exception|Error|Throwable)\b")
 _SOURCE = re.compile(
-    # Behind these words stands no page that a visitor asked for.
+    # After these words, a path is a source file and not a requested URL.
     r"(?:(?<=\bin )|(?<=\bat )|(?<=\())(?:/[\w.@%-]+)*/(?P<file>[\w-]{1,40}\.(?:php|py|jsx?|mjs|cjs|tsx?|rb|go|rs|pl|ex|exs|cs|java|kt))"
     r"(?=:\d|\(\d| on line \d)"
 )
 
 
 _HANDED_ON = re.compile(
-    # As nginx and Apache do it.
+    # The formats of nginx and Apache.
     r"^.{0,200}(?: sent in stderr: \"|: Got error ')(?:PHP message: )?(?P<said>.+?)(?:[\"'](?: while .*)?)?$"
 )
 _HANDS_ON = (" sent in stderr: ", ": Got error '")
 
 
 def is_handed_on(text: str) -> bool:
-    """Whether a proxy hands on in this line what another program said of itself."""
+    """Check whether a proxy's log line forwards an upstream program's error output."""
     return any(it in text for it in _HANDS_ON)
 
 
 def plainly(text: str) -> str:
-    """A line in the words of who is in trouble, with the names of his source files.
+    """Return a line's forwarded upstream message, if any, with source paths reduced to file names.
 
-    What a proxy hands on of another program's errors stands in quotes, where nothing counts else; and a
-    path is like any other, but for the file in which something went wrong.
+    Masking would otherwise replace both the quoted message and the source file's path with placeholders.
     """
     if is_handed_on(text):
         text = _HANDED_ON.sub(lambda found: found["said"], text)
@@ -54,7 +53,7 @@ def plainly(text: str) -> str:
 
 
 def line_within(line: str, most: int) -> str:
-    """A typed log line in at most ``most`` characters, with what went wrong and where."""
+    """Truncate a masked log line to ``most`` characters, keeping the error and its location."""
     if len(line) <= most:
         return line
     said = _HEAD.sub("", line)
@@ -73,7 +72,10 @@ def line_within(line: str, most: int) -> str:
 
 
 def in_the_middle(text: str, most: int) -> str:
-    """``text`` in at most ``most`` characters, without some of its middle: names begin it, reasons end it."""
+    """Truncate ``text`` to ``most`` characters by removing its middle.
+
+    Names are usually at the start and reasons at the end.
+    """
     if len(text) <= most:
         return text
     tail = (most - 1) * 3 // 5

@@ -1,10 +1,11 @@
-"""One agent's window: what it has seen of the fleet over the last two minutes (pure).
+"""One agent's sliding window of the last two minutes of fleet telemetry. No I/O.
 
-Everything is matched against the manifest at this entrance: a link or service that the manifest
-does not name is dropped and counted, so no label and no log line can ever name what an action
-acts on. A window never grows beyond its rings. Its own freshness is part of it, source by source:
-stale is who used to speak and does not, and who was never heard is not missed unless it is awaited.
-A brain abstains on what it cannot see now.
+All input is checked against the manifest. Unknown links and services are dropped and counted, so no
+label or log line can choose the target of an action. All buffers have a fixed size.
+
+The window tracks each source's freshness. A source is stale if it used to report and has stopped;
+one that never reported is missing only if it is required. An agent abstains when it has no current
+data.
 """
 
 from collections import defaultdict, deque
@@ -62,24 +63,24 @@ if TYPE_CHECKING:
     from collections.abc import Sized
 
 STALE_MS = 4_000
-"""A source not heard for this long says nothing about now (four scrapes)."""
+"""A source without data for this long (four scrapes) is stale."""
 SAME_RUN_MS = 500
-"""By how much the start of one run may differ between two looks at it."""
+"""Start times that differ by at most this much belong to the same process instance."""
 UNKNOWN_CALLER = ""
-"""Who calls, where only the service that is called tells of it."""
+"""Caller name for calls that only the callee reports."""
 OF_NO_MANIFEST = frozenset({UNKNOWN_CALLER, USERS})
-"""Callers that need not stand in the manifest."""
+"""Callers that need not be listed in the manifest."""
 STANDS_MS = 900_000
-"""An answer to a question of one's own stands until the next one, which comes sooner than this."""
+"""How long a probe or health check result stays valid. The next check always comes sooner."""
 MAX_ANSWERS = 128
 MAX_LOG_ROWS = 512
-"""Per service: rows of (second, level, template)."""
+"""Maximum number of (second, level, template) rows per service."""
 MAX_MISSES = 512
 MAX_COUNTED = 16
-"""Per service: readings of its own counters."""
+"""Maximum number of readings of a service's own counters."""
 MAX_NEWCOMERS = 64
 MAX_SAMPLES = 3_000_000
-"""Of all metrics together: some 100 MB in each process, while a fleet tells 20,000 of them."""
+"""Maximum number of samples of all metrics: about 100 MB per process for 20,000 series."""
 _OWN_ERRORS = frozenset(map(status_reason, (500, 501)))
 """Responses of a running application. A proxy, or a service that is warming up, sends 502, 503 or 504."""
 ERROR_LINES_MS = 5_000
@@ -90,42 +91,43 @@ Seen = TypeVar("Seen", HealthSeen, LogSeen)
 
 
 class LogCount(msgspec.Struct, frozen=True):
-    """How often a template stood in a service's log over some time."""
+    """The number of lines with one template in a service's log over a time range."""
 
     level: str
     template: str
     count: int
     cause: str = ""
-    """What such a line tells that only people can mend."""
+    """ID of the known cause that these lines report, or empty."""
     relayed: bool = False
     """Whether all of these lines came through the relay."""
 
 
 class Newcomer(msgspec.Struct):
-    """A service that its orchestrator names and the manifest does not."""
+    """A service that the orchestrator reports but the manifest does not list."""
 
     status: ServiceStatus
     since_ms: int
 
 
 class SlidingWindow:
-    """What one agent has seen; see the module's docstring."""
+    """The recent telemetry of one agent: calls, health checks, status, logs and alerts."""
 
     def __init__(
         self, manifest: Manifest, *, awaits_all: bool = True, watch: SignDetector | None = None
     ) -> None:
-        """Begin with nothing seen.
+        """Create an empty window.
 
-        A rehearsal's fleet always tells of its status and its calls, so both are awaited from the
-        beginning; on a fleet of one's own nothing is (``awaits_all`` is false) that never came.
+        The demo fleet always reports status and calls, so ``awaits_all`` requires both from the
+        start. For a user's fleet it is false, and a source is expected only after it has first
+        reported.
         """
         self.watch = watch
-        """Judges metrics, spans and log lines together; None where nobody asks what it finds."""
+        """Anomaly detector for metrics, spans and log lines, or None if its results are not needed."""
         self.manifest = manifest
         self.unknown_dropped = 0
-        """Observations that named something that is not in the manifest."""
+        """Number of observations dropped because they named something outside the manifest."""
         self.late_dropped = 0
-        """Observations that were not newer than what was there."""
+        """Number of observations dropped because they were not newer than the stored data."""
         names = [spec.name for spec in manifest.service]
         self._links: dict[Link, LinkSeries] = {
             (call.caller, call.callee): LinkSeries() for call in manifest.call
@@ -145,35 +147,35 @@ class SlidingWindow:
         }
         self._statuses: dict[ServiceName, ServiceStatus] = {}
         self._status_ms: dict[ServiceName, int] = {}
-        """By service, when its orchestrator was heard last."""
+        """Time of the orchestrator's latest status for each service."""
         self._halted_ms: dict[ServiceName, int] = {}
-        """Since when a signal has kept each service's process from doing anything."""
+        """Since when each service's process has been suspended by a signal."""
         self._lives: dict[ServiceName, View] = {}
         self._waiting: defaultdict[ServiceName, KeptWaiting] = defaultdict(KeptWaiting)
         self._newcomers: dict[ServiceName, Newcomer] = {}
         self._first_ms: int | None = None
         self.awaits_all = awaits_all
-        """Whether status and links are missed before they have ever come."""
+        """Whether status and link data are required even before they first arrive."""
         self._misses: deque[Missed] = deque(maxlen=MAX_MISSES)
         self._doubted: dict[str, int] = {}
-        """By source, when it brought nothing last."""
+        """Time of each source's latest missed scrape."""
         self.outlook = Outlook()
-        """What is on its way to a limit."""
+        """Forecasts of resource exhaustion."""
         calls = [(call.caller, call.callee) for call in manifest.call]
         self.history = History(names, calls, most_in_all=MAX_SAMPLES)
-        """Metrics, levels, spans and log lines, as far back as diagnosis looks."""
+        """The longer history of metrics, usage, spans and log lines that diagnosis uses."""
         self._alerts = FiringAlerts(names)
         self._listens_ms = 0
-        """Since when somebody follows what is seen here."""
+        """Time of the first ``forget_alerts`` call, which marks the start of monitoring."""
         self.check_failures = CheckFailures()
-        """Why the probe and the health checks fail now."""
+        """The current failure reasons of the probe and the health checks."""
         self.own_time = OwnTime()
-        """Whether this agent was in time itself."""
+        """Tracks whether this agent was starved of CPU."""
         self.provenance = self.hearsay = Provenance()
-        """What came through the relay lately, and not to this agent itself; the second is its former name."""
+        """Tracks which recent data came through the relay. ``hearsay`` is its former name."""
 
     def follow(self, manifest: Manifest) -> None:
-        """Look at another fleet from now on; what was seen of those that stay is kept."""
+        """Switch to a new manifest, keeping the data of the services that remain."""
         self.manifest = manifest
         names = [spec.name for spec in manifest.service]
         calls = [(call.caller, call.callee) for call in manifest.call]
@@ -197,13 +199,13 @@ class SlidingWindow:
                 self.watch.follow(names, calls)
 
     def begin_anew(self, fresh: "SlidingWindow") -> None:
-        """Forget all that was seen, and be what ``fresh`` is, for whoever holds this window."""
+        """Replace all state with that of ``fresh``, in place, so that existing references stay valid."""
         vars(self).update(vars(fresh))
 
-    # --- in -----------------------------------------------------------------------------------
+    # --- Input ------------------------------------------------------------------------------------
 
     def add(self, seen: Observation) -> None:
-        """Take one observation in, or drop and count it."""
+        """Add one observation. Unknown or outdated ones are dropped and counted."""
         self.provenance.note(seen)
         match seen:
             case LinkSeen():
@@ -226,7 +228,7 @@ class SlidingWindow:
                 self._misses.append(seen)
                 self._doubted[seen.source] = seen.at_ms
             case Relayed():
-                pass  # It says how the others came.
+                pass  # Only used for provenance, above.
             case _:
                 assert_never(seen)
 
@@ -242,7 +244,7 @@ class SlidingWindow:
         if not self._add_to(self._logs, seen):
             return
         if self.history.logs_from_s is None and not self.awaits_all:
-            # Logs were followed all the time, and had nothing to say.
+            # The logs were followed from the start; they were just empty.
             self.history.logs_from_s = (self._first_ms or seen.at_ms) / 1_000
         self._keep(seen, min(seen.count, MOST_LINES))
 
@@ -273,17 +275,17 @@ class SlidingWindow:
             return False
         ring.append(seen)
         if self._first_ms is None and not self.awaits_all:
-            self._first_ms = seen.at_ms  # A fleet may tell nothing else.
+            self._first_ms = seen.at_ms  # This may be the fleet's only telemetry.
         return True
 
     def _keep(self, told: Point | LogSeen | LogRecord | Span, times: int = 1) -> None:
         self.history.add(told, times)
         if self.watch is not None and self.history.reader is None:
-            # Ours reads along. Another program's was promised records.
+            # The built-in detector subscribes to the history. Third-party detectors expect records.
             self.watch.take(line_of(told) if isinstance(told, LogSeen) else told, times)
 
     def remember(self, record: Point | LogRecord | Span) -> None:
-        """Take in what no observation says: metrics and spans as they came."""
+        """Add a raw metric point, log record or span to the history."""
         if record.service in self._health:
             self._keep(record)
             if self._first_ms is None and not self.awaits_all:
@@ -298,7 +300,7 @@ class SlidingWindow:
             self.late_dropped += 1
 
     def forget_alerts(self, now_ms: int) -> None:
-        """End those that have not been said again for as long as that takes: nobody may have told of their end."""
+        """Expire alerts that were not repeated in time, in case no "resolved" notification arrives."""
         self._listens_ms = self._listens_ms or now_ms
         self._alerts.forget(now_ms)
 
@@ -323,7 +325,8 @@ class SlidingWindow:
                 self.late_dropped += 1
             else:
                 if ring and ring[-1][1] and _has_crashed(self._statuses[status.name], status):
-                    # Its end and the next one's begin were between two looks: as sure as two that found nobody.
+                    # It crashed and restarted between two polls. Record that as two "down"
+                    # statuses.
                     ring += [(seen.at_ms - 2, False), (seen.at_ms - 1, False)]
                 self._status_ms[status.name] = seen.at_ms
                 self._statuses[status.name] = status
@@ -338,7 +341,10 @@ class SlidingWindow:
                     self._add_level(level)
 
     def _is_there(self, status: ServiceStatus, at_ms: int) -> bool:
-        """Whether a service lives, or nobody misses it: it has done its work, or somebody is at work on it."""
+        """Update a service's lifecycle and check whether it is alive or is expected to be down.
+
+        It is expected to be down after it has finished its work or during a manual restart or deployment.
+        """
         life = status.life if status.life is not None else self._untold_life(status)
         if life is None:
             self._lives.pop(status.name, None)
@@ -349,17 +355,18 @@ class SlidingWindow:
             life = msgspec.structs.replace(life, state=State.QUIT)
         if self._is_stopped_by_upgrade(status, life):
             life = msgspec.structs.replace(life, state=State.STOPPED, by=Who.DEPLOYMENT)
-        # Whether what we did has helped is judged by itself: nobody else answers for it.
+        # After the swarm's own action, only the service's own health check shows whether it worked.
         is_heard = is_asked or (life.by is not Who.SWARM and self._is_asked_through(status.name))
         known = self._lives.get(status.name)
         view = heard(known, life, at_ms, is_asked=is_heard)
         newest = self._health[status.name][-1] if is_asked else None
         if newest is not None and newest.answer is HealthAnswer.WELL:
-            # It may have answered before anybody told of its run, and is not asked again for long.
+            # The check may have passed before this instance was reported, and the next one may be
+            # far off.
             asked_ms = newest.at_ms - newest.took_ms
             view = answered(view, asked_ms, newest.at_ms, is_timed=False)
         self._lives[status.name] = view
-        # A container that waits for its start has not crashed, however long it waits.
+        # A container that is waiting to start has not crashed, however long it waits.
         is_waiting = life.hold is Hold.DEPLOYMENT and life.state in STARTS and not life.again
         return status.alive or is_waiting or view.is_excused(at_ms)
 
@@ -372,7 +379,7 @@ class SlidingWindow:
         return not was_down and not (spec is not None and spec.job)
 
     def _untold_life(self, status: ServiceStatus) -> Life | None:
-        """What is known of the life of a service that nobody follows: when its run began."""
+        """Infer the lifecycle of a service without lifecycle events from its process start time."""
         run = status.generation
         if self.awaits_all or not status.alive or run is None or not run.started_ms:
             return None
@@ -380,7 +387,7 @@ class SlidingWindow:
         return Life(State.STARTING, run.started_ms, again=again, up_ms=run.started_ms)
 
     def _is_asked_through(self, service: ServiceName) -> bool:
-        """Whether somebody answers us, or users, who needs ``service`` for that."""
+        """Check whether a health check of a caller, or the probe, also exercises ``service``."""
         callers = self.manifest.callers_of(service)
         pages = ((USERS, it) for it in (service, *callers))
         return any(map(self.is_asked, callers)) or any(
@@ -432,7 +439,7 @@ class SlidingWindow:
             self._lives[service] = failed_request(view, max(failed_ms), now_ms)
 
     def _add_page(self, link: Link, series: LinkSeries) -> None:
-        """Take in what the page has answered that users ask, if this agent asks it itself."""
+        """Update the service lifecycles if this agent's own probe request succeeded."""
         newest = series.newest if self.is_own_page(link) else None
         if newest is not None and newest.counts.requests and not newest.counts.errors:
             asked_ms = newest.end_ms - newest.counts.busy_ms
@@ -441,16 +448,17 @@ class SlidingWindow:
     def _serves(
         self, service: ServiceName, asked_ms: int, at_ms: int, before_ms: int | None
     ) -> None:
-        """``service`` has answered well, and so have those that it needs and that are asked nothing themselves.
+        """Mark ``service`` as serving, along with its dependencies that have no health check.
 
-        ``before_ms`` is when the answer before that one came.
+        ``before_ms`` is the time of the previous result.
         """
         for name, view in self._lives.items():
             if name != service and (
                 self.is_asked(name) or service not in self.manifest.callers_of(name)
             ):
                 continue
-            # Whoever asks once a minute knows how long a start took only where he had asked in vain before.
+            # With checks a minute apart, the startup time is known only if an earlier check ran
+            # during startup.
             is_timed = self.awaits_all or (before_ms or 0) > view.life.since_ms
             self._lives[name] = answered(view, asked_ms, at_ms, is_timed=is_timed)
 
@@ -465,18 +473,18 @@ class SlidingWindow:
 
     @property
     def newcomers(self) -> list[Newcomer]:
-        """Services that their orchestrator names and the manifest does not, oldest first."""
+        """Services that the orchestrator reports but the manifest does not list, oldest first."""
         return list(self._newcomers.values())
 
-    # --- out: freshness -----------------------------------------------------------------------
+    # --- Queries: freshness -----------------------------------------------------------------------
 
     def links_age_ms(self, now_ms: int) -> int | None:
-        """How old the newest link reading is; None before the first."""
+        """Return the age of the newest link reading, or None if there is none."""
         newest = max((series.last_ms or 0 for series in self._links.values()), default=0)
         return max(0, now_ms - newest) if newest else None
 
     def status_age_ms(self, now_ms: int, service: str | None = None) -> int | None:
-        """How old the orchestrator's newest word is, on ``service`` or any; None before the first."""
+        """Return the age of the latest status of ``service`` or of any service; None if there is none."""
         if service is None:
             heard_ms = max(self._status_ms.values(), default=None)
         else:
@@ -484,18 +492,18 @@ class SlidingWindow:
         return None if heard_ms is None else max(0, now_ms - heard_ms)
 
     def is_told_after(self, service: str, at_ms: int) -> bool:
-        """Whether the orchestrator's newest word on ``service`` came after ``at_ms``."""
+        """Check whether the latest status of ``service`` arrived after ``at_ms``."""
         return self._status_ms.get(ServiceName(service), 0) > at_ms
 
     def knows_status(self, service: str, now_ms: int) -> bool:
-        """Whether the orchestrator's word on ``service`` is of now."""
+        """Check whether the status of ``service`` is current, not stale."""
         age_ms = self.status_age_ms(now_ms, service)
         return age_ms is not None and age_ms <= STALE_MS
 
     def is_own_page(self, link: Link) -> bool:
-        """Whether ``link`` is the page that this agent asks as users do, now and then.
+        """Check whether ``link`` holds this agent's own probe requests to the user-facing URL.
 
-        A query, which tells of many users at once, is no such page.
+        A probe based on a Prometheus query does not count.
         """
         if link[0] != USERS:
             return False
@@ -503,24 +511,23 @@ class SlidingWindow:
         return newest is None or newest.counts.requests <= 1
 
     def hears_link(self, link: Link, now_ms: int) -> bool:
-        """Whether somebody tells of the calls on ``link`` now."""
+        """Check whether there is current data about the calls on ``link``."""
         heard_ms = self._links[link].last_ms
         reach_ms = STANDS_MS if self.is_own_page(link) else STALE_MS
         return heard_ms is not None and now_ms - heard_ms <= reach_ms
 
     def lag_ms(self, services: Collection[ServiceName]) -> int:
-        """How late calls to ``services`` are told of, at most."""
+        """Return the largest reporting delay of calls to ``services``."""
         return max(
             (s.lag_ms for (_, callee), s in self._links.items() if callee in services), default=0
         )
 
     def is_stale(self, now_ms: int) -> bool:
-        """Whether this window cannot say how its fleet is now.
+        """Check whether the window lacks current data about its fleet.
 
-        Of a rehearsal's fleet both status and links must be fresh (its status alone, where the
-        manifest names no calls). Of a fleet of one's own only a status that used to come is missed,
-        and only while no link is heard either: calls may rest at night, and an alert may be all
-        that anybody configured.
+        The demo fleet needs fresh status and links (only status if the manifest has no calls). A
+        user's fleet is stale only if its status has stopped and no link, probe or health check has
+        current data. Traffic may stop at night, and alerts may be the only configured source.
         """
         status_ms, links_ms = self.status_age_ms(now_ms), self.links_age_ms(now_ms)
         if self.awaits_all:
@@ -529,57 +536,57 @@ class SlidingWindow:
         lost = status_ms is not None and status_ms > STALE_MS
         if not lost or (links_ms is not None and links_ms <= STALE_MS):
             return False
-        # Whoever asks as users do is not blind.
+        # An agent with a working probe still has current data.
         if any(self.is_own_page(it) and self.hears_link(it, now_ms) for it in self._links):
             return False
         return not any(it and now_ms - it[-1].at_ms <= STANDS_MS for it in self._health.values())
 
     def watched_ms(self, now_ms: int) -> int:
-        """For how long links have been watched; the status, where there are none."""
+        """Return the time since the first link reading, or the first status if there are no links."""
         return 0 if self._first_ms is None else max(0, now_ms - self._first_ms)
 
     def misses(self, from_ms: int, to_ms: int) -> int:
-        """Scrapes that brought nothing in ``from_ms..to_ms``."""
+        """Return the number of missed scrapes in ``from_ms..to_ms``."""
         return sum(from_ms <= missed.at_ms <= to_ms for missed in self._misses)
 
-    # --- out: what was seen -------------------------------------------------------------------
+    # --- Queries: observations --------------------------------------------------------------------
 
     @property
     def links(self) -> dict[Link, LinkSeries]:
-        """Every link of the manifest, in its order."""
+        """The series of every link, in manifest order."""
         return self._links
 
     def status(self, service: str) -> ServiceStatus | None:
-        """The orchestrator's newest word on ``service``."""
+        """Return the orchestrator's latest status of ``service``."""
         return self._statuses.get(ServiceName(service))
 
     def life(self, service: str) -> View | None:
-        """What ``service`` is going through; None where nobody follows that."""
+        """Return the lifecycle state of ``service``, or None if it is not tracked."""
         return self._lives.get(ServiceName(service))
 
     def keeps_waiting(self, service: str, now_ms: int) -> bool:
-        """Whether more connections to ``service`` wait for its answer than usual."""
+        """Check whether more connections than usual are waiting for a response from ``service``."""
         known = self._waiting.get(ServiceName(service))
         return known is not None and known.is_unusual and self.knows_status(service, now_ms)
 
     def waits_for(self, service: str) -> tuple[ServiceName, ...]:
-        """Services of the fleet for whose answers ``service`` waits now."""
+        """Return the fleet services whose responses ``service`` is currently waiting for."""
         status = self.status(service)
         told = status.waits_for if status is not None else ()
         return tuple(it for it in told if it in self._health)
 
     def is_halted(self, service: str, now_ms: int) -> bool:
-        """Whether a signal has stopped the process of ``service``: it lives, and does nothing."""
+        """Check whether the process of ``service`` is suspended by a signal."""
         status = self.status(service)
         return status is not None and status.halted and self.knows_status(service, now_ms)
 
     def halted_for_ms(self, service: str, now_ms: int) -> int:
-        """For how long a signal has kept the process of ``service`` from doing anything; 0 where none does."""
+        """Return how long the process of ``service`` has been suspended by a signal, or 0."""
         since_ms = self._halted_ms.get(ServiceName(service), now_ms)
         return now_ms - since_ms if self.is_halted(service, now_ms) else 0
 
     def changed_ms(self, service: str, since_ms: int) -> int | None:
-        """When the newest release went live, if that replaced another after ``since_ms``."""
+        """Return when the latest release went live, if it replaced another after ``since_ms``."""
         status = self.status(service)
         if status is None or len(status.changes) < 2:
             return None
@@ -587,13 +594,13 @@ class SlidingWindow:
         return live_ms if live_ms > since_ms else None
 
     def said(self, service: str) -> ServiceSeen | None:
-        """What ``service`` last said of itself."""
+        """Return the latest metrics that ``service`` reported about itself."""
         return self._said.get(ServiceName(service))
 
     def served(self, service: str, since_ms: int) -> tuple[int, int] | None:
-        """Requests that ``service`` itself counts since then, and how many of them it failed.
+        """Return the request and error counts that ``service`` has reported since ``since_ms``.
 
-        None where it does not tell, or has been started anew.
+        Return None if it reports no counts or has restarted.
         """
         said = [it for it in self._counted.get(ServiceName(service), ()) if it.at_ms >= since_ms]
         if len(said) < 2 or said[0].started_ms != said[-1].started_ms:
@@ -601,9 +608,9 @@ class SlidingWindow:
         return said[-1].requests - said[0].requests, said[-1].errors - said[0].errors
 
     def busy_ms(self, service: str, since_ms: int) -> float | None:
-        """How long ``service`` itself says that a request has taken it since then, on average.
+        """Return the mean request duration that ``service`` has reported since ``since_ms``.
 
-        None where it does not tell, has served nothing, or has been started anew.
+        Return None if it reports no durations, has served no requests or has restarted.
         """
         served = self.served(service, since_ms)
         said = [it for it in self._counted.get(ServiceName(service), ()) if it.at_ms >= since_ms]
@@ -612,10 +619,10 @@ class SlidingWindow:
         return (said[-1].busy_ms - said[0].busy_ms) / served[0]
 
     def dead_for(self, service: str, now_ms: int, back_ms: int = 0) -> tuple[int, int]:
-        """How many times in a row the status said gone, and since how many milliseconds.
+        """Return the number of consecutive "down" statuses, and the milliseconds since the first.
 
-        Nothing while the status is not heard: what was said long ago is not so now. Who has been back
-        for less than ``back_ms`` counts as well.
+        Both are 0 if the status is stale. A service that has been up again for less than
+        ``back_ms`` still counts as down.
         """
         count, since_ms = 0, now_ms
         if not self.knows_status(service, now_ms):
@@ -629,7 +636,7 @@ class SlidingWindow:
 
     @property
     def alerts_last_ms(self) -> int:
-        """After how long an alert that is not said again has ended."""
+        """The repeat interval after which an alert that is not repeated expires."""
         return self._alerts.last_ms
 
     @alerts_last_ms.setter
@@ -637,30 +644,30 @@ class SlidingWindow:
         self._alerts.last_ms = last_ms
 
     def alerts(self, service: str) -> list[AlertSeen]:
-        """What fires about ``service`` now, each as it began, oldest first."""
+        """Return the firing alerts of ``service``, each as first reported, oldest first."""
         return self._alerts.about(service)
 
     def ended_alerts(self, service: str) -> list[str]:
-        """Fingerprints of alerts about ``service`` that are known to have ended, the newest last."""
+        """Return the fingerprints of the ended alerts of ``service``, oldest first."""
         return self._alerts.ended(service)
 
     def has_heard_out(self, now_ms: int) -> bool:
-        """Whether this window has listened for as long as it takes until an alert that fires is said again."""
+        """Check whether the window has been active long enough for every firing alert to be repeated."""
         return 0 < self._listens_ms <= now_ms - self.alerts_last_ms - LATE_MS
 
     def is_unasked(self, question: str, now_ms: int) -> bool:
-        """Whether nobody asks ``question`` any more: it was not even asked in vain for a long time."""
+        """Check whether the check named ``question`` has not reported even a miss for a long time."""
         listens = 0 < self._listens_ms <= now_ms - STANDS_MS
         return listens and now_ms - self._doubted.get(question, 0) > STANDS_MS
 
     def is_asked(self, service: str) -> bool:
-        """Whether ``service`` has a health question, which it has answered."""
+        """Check whether ``service`` has any health check results."""
         return bool(self._health.get(ServiceName(service), ()))
 
     def answers(self, service: str, from_ms: int, to_ms: int) -> list[HealthAnswer]:
-        """Health answers of ``service`` in ``from_ms..to_ms``, oldest first.
+        """Return the health check results of ``service`` in ``from_ms..to_ms``, oldest first.
 
-        On a fleet of one's own the swarm asks in turn, so the newest answer stands until the next one.
+        On a user's fleet the agents check in rotation, so the latest result is used if the range has none.
         """
         ring = self._health.get(ServiceName(service), ())
         found = [seen.answer for seen in ring if from_ms <= seen.at_ms <= to_ms]
@@ -669,7 +676,7 @@ class SlidingWindow:
         return [ring[-1].answer]
 
     def bad_answers(self, service: str, since_ms: int, now_ms: int) -> list[HealthAnswer]:
-        """What ``service`` has answered since its last good answer, and after ``since_ms``, newest first."""
+        """Return the failed health checks since the last success and after ``since_ms``, newest first."""
         found: list[HealthAnswer] = []
         since_ms = max(since_ms, now_ms - STANDS_MS)
         for seen in reversed(self._health.get(ServiceName(service), ())):
@@ -679,9 +686,9 @@ class SlidingWindow:
         return found
 
     def is_answered_well(self, service: str, since_ms: int) -> bool:
-        """Whether the newest health answer of ``service`` is good, and from after ``since_ms``.
+        """Check whether the latest health check of ``service`` succeeded and ran after ``since_ms``.
 
-        So it is where nobody asks it. Who has asked in vain from the first time on does not know.
+        The result is True if there is no health check, and False if the check has never succeeded.
         """
         ring = self._health.get(ServiceName(service), ())
         if not ring:
@@ -689,18 +696,18 @@ class SlidingWindow:
         return ring[-1].answer is HealthAnswer.WELL and ring[-1].at_ms > since_ms
 
     def waited_ms(self, service: str, from_ms: int, to_ms: int) -> list[int]:
-        """How long each good answer of ``service`` in ``from_ms..to_ms`` was awaited."""
+        """Return the response times of the successful health checks in ``from_ms..to_ms``."""
         ring = self._health.get(ServiceName(service), ())
         well = (seen for seen in ring if seen.answer is HealthAnswer.WELL)
         return [seen.took_ms for seen in well if from_ms <= seen.at_ms <= to_ms]
 
     def alive_since(self, service: str, from_ms: int, to_ms: int) -> list[bool]:
-        """What the status said of ``service`` in ``from_ms..to_ms``, oldest first."""
+        """Return whether ``service`` was up in each status report in ``from_ms..to_ms``, oldest first."""
         ring = self._alive.get(ServiceName(service), ())
         return [alive for at_ms, alive in ring if from_ms <= at_ms <= to_ms]
 
     def health_ms(self, service: str) -> tuple[list[int], list[int]]:
-        """When ``service`` was gone or did not answer well, and when it did, as far as that is remembered."""
+        """Return the times when ``service`` was down or unhealthy, and the times when it was healthy."""
         name = ServiceName(service)
         ill = [at_ms for at_ms, alive in self._alive.get(name, ()) if not alive]
         well = list[int]()
@@ -709,15 +716,15 @@ class SlidingWindow:
         return ill, well
 
     def logged_ms(self, service: str) -> int:
-        """When ``service`` logged last, as far as was seen; 0 for never."""
+        """Return the time of the latest log line of ``service``, or 0 if there is none."""
         ring = self._logs.get(ServiceName(service), ())
         return ring[-1].at_ms if ring else 0
 
     def logs(self, service: str, from_ms: int, to_ms: int) -> list[LogCount]:
-        """Templates in the log of ``service`` in ``from_ms..to_ms``, in the order in which they are quoted.
+        """Return the log templates of ``service`` in ``from_ms..to_ms``, most relevant first.
 
-        The most frequent come first, and what was thrown before what was only said of it; what merely
-        leads to another line comes last. The frames of stacks are left out: they say where, and never what.
+        They are sorted by frequency, with exceptions winning ties. Lines that only introduce
+        another line come last. Stack frames are omitted, because they give a location but no error.
         """
         found: dict[tuple[str, str, str], int] = {}
         seen_here: set[tuple[str, str, str]] = set()
@@ -745,16 +752,16 @@ class SlidingWindow:
 
     @property
     def size(self) -> int:
-        """How many readings are kept; bounded by the rings."""
+        """Number of stored readings, which is limited by the buffer sizes."""
         rings: list[Sized] = [*self._links.values(), *self._health.values()]
         rings += [*self._alive.values(), *self._logs.values(), self._misses]
         return sum(len(ring) for ring in rings)
 
 
 def _has_crashed(before: ServiceStatus, now: ServiceStatus) -> bool:
-    """Whether a service that lived before lives in another run now, and nobody is known to have wanted that.
+    """Check whether a service has restarted between two statuses without a known reason.
 
-    Clocks of runs are not exact.
+    Small differences in the start time are ignored, because it is not exact.
     """
     if now.life is not None and not now.life.again:
         return False

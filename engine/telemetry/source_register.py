@@ -1,7 +1,7 @@
-"""When each configured source last spoke, how much, what was left out, and why it is silent (pure).
+"""Health of each telemetry source: last activity, volume, drops and errors. No I/O.
 
-Whatever was sent or asked for and did not end in a window is counted here, with the newest reason in
-plain words: a refused token, a mistyped query, a file that nobody may read.
+Everything that does not reach a sliding window is counted here with the latest reason, such as a
+rejected token, a mistyped query or an unreadable file.
 """
 
 from collections import Counter
@@ -19,43 +19,43 @@ from engine.url_passwords import mask_url_passwords
 MAX_WHY = 300
 MAX_SOURCES = 2_000
 LATE_AFTER = 3
-"""Periods without a word after which a source that speaks in periods has fallen silent."""
+"""Number of periods without data after which a periodic source counts as inactive."""
 NEWS_MS = 60_000
-"""So long what was left out is news."""
+"""How long a source is reported as dropping data after its last drop."""
 WARNING_MS = 24 * 3_600_000
 """How long a warning is shown. Alerts are too rare for ``NEWS_MS``."""
 
 
 class SourceState(msgspec.Struct, frozen=True):
-    """One source as it is now."""
+    """The current state of one telemetry source."""
 
     name: str
     speaks: bool | None
-    """None for one that has not spoken yet, as a door at which nobody has knocked."""
+    """Whether the source is delivering data, or None if it has not delivered any yet."""
     loses: bool
-    """Whether something of it was left out of late."""
+    """Whether any of the source's data was dropped recently."""
     spoke_ms: int
-    """Unix milliseconds; 0 for never."""
+    """Time of the latest data in Unix milliseconds, or 0 if there was none."""
     taken: int
-    """Records, answers or lines."""
+    """Number of records, responses or lines accepted."""
     left_out: int
-    """Of what it said, what could not be used."""
+    """Number of records, responses or lines dropped."""
     why: str
-    """Why it is silent, or why something was left out last; empty when all is well."""
+    """Why the source is inactive or last dropped data. Empty if there is no problem."""
     unread: str = ""
-    """Which of its lines were understood least, with one masked example; empty where all were."""
+    """Description of the least understood line format, with a masked example, or empty."""
     setting: str = ""
-    """The setting that would read them."""
+    """The setting that would parse those lines."""
     warns: bool = False
     """Whether ``why`` has a warning about records that were kept."""
 
 
 STRANGE = "is no service of the manifest"
-"""Why telemetry is left out that came under a name which nobody knows."""
+"""Drop reason for telemetry with an unknown service name."""
 
 
 class Source:
-    """One source: whoever listens or asks tells it what came."""
+    """Tracks the activity and errors of one source, as reported by its receiver or poller."""
 
     def __init__(
         self,
@@ -64,15 +64,15 @@ class Source:
         hint: str = "nothing has come yet",
         strangers: Strangers | None = None,
     ) -> None:
-        """``every_ms`` is how often it speaks when it is well; 0 where it speaks when it likes.
+        """Create a tracker. ``every_ms`` is the source's expected period, or 0 if it is irregular.
 
-        ``strangers`` are told of what comes under names that nobody knows.
+        ``strangers`` collects the telemetry that arrives under unknown service names.
         """
         self.name = name
         self.taken = 0
         self.left_out = 0
         self.unread, self.setting = "", ""
-        """What of it was understood least, and the setting that would read it."""
+        """The least understood line format, and the setting that would parse it."""
         self._forms = UnreadForms(AT_SENDER)
         self.every_ms = every_ms
         self._strangers = strangers
@@ -84,7 +84,7 @@ class Source:
         self._warning, self._warned_ms = "", 0
 
     def took(self, batch: Batch, now_ms: int, names: ServiceNames | None = None) -> None:
-        """A batch came; with the ``names`` of a manifest, one that means no service of it is told of."""
+        """Record a received batch. With ``names``, records of unknown services count as dropped."""
         if batch.records or not batch.rejected:
             self.spoke(now_ms, len(batch.records))
         if batch.rejected:
@@ -107,29 +107,29 @@ class Source:
             why = f"{min(claimed)!r} {STRANGE}, which has {names}"
             self.drop(now_ms, len(batch.records), why)
         else:
-            # A collector that brings a whole cluster's telemetry is well all the same.
+            # A collector that forwards a whole cluster's telemetry is still healthy.
             self.left_out += sum(claimed[name] for name in strangers)
 
     def spoke(self, now_ms: int, taken: int = 1) -> None:
-        """Something came that can be used."""
+        """Record that usable data arrived, and clear any failure."""
         self.taken += taken
         self._spoke_ms = max(self._spoke_ms, now_ms)
         if self._fails:
             self._fails, self._why = False, ""
 
     def drop(self, now_ms: int, count: int, why: str) -> None:
-        """So much of what came could not be used; the source itself may be well."""
+        """Record that ``count`` items were dropped. This does not mark the source as failed."""
         self.left_out += count
         self._lost_ms = now_ms
         if not self._fails:
             self._why = _short(why)
 
     def fail(self, why: str) -> None:
-        """It was asked in vain: until it speaks again, this is why it is silent."""
+        """Mark the source as failed, with the reason, until it next delivers data."""
         self._fails, self._why = True, _short(why)
 
     def answers(self) -> None:
-        """It can be asked again, and may have had nothing to say."""
+        """Clear a failure because the source is reachable again, even if it had no data."""
         if self._fails:
             self._fails, self._why = False, ""
 
@@ -138,8 +138,8 @@ class Source:
         self._warning = ""
 
     def state(self, now_ms: int) -> SourceState:
-        """How it is at ``now_ms``."""
-        # Where the clock was set back it spoke in time, and is late from now on.
+        """Return the source's state at ``now_ms``."""
+        # If the clock was set back, treat the last activity as having happened now.
         self._spoke_ms, self._lost_ms = min(self._spoke_ms, now_ms), min(self._lost_ms, now_ms)
         late = bool(self.every_ms) and now_ms - self._spoke_ms > LATE_AFTER * self.every_ms
         speaks: bool | None = bool(self._spoke_ms) and not self._fails and not late
@@ -158,32 +158,32 @@ class Source:
 
 
 class SourceRegister:
-    """All sources of one process, in the order in which they were entered."""
+    """The trackers of all sources of one process, in registration order."""
 
     def __init__(self) -> None:
         self._sources: dict[str, Source] = {}
         self._former: dict[str, Source] = {}
         self.strangers = Strangers()
-        """Who sends under a name that no service has."""
+        """The senders whose service names are unknown."""
 
     def add(self, name: str, every_ms: int = 0, hint: str = "nothing has come yet") -> Source:
-        """The source called ``name``, entered if it is new."""
+        """Return the source called ``name``, registering it if it is new."""
         known = self._sources.get(name)
         if known is None:
             known = self._former.pop(name, None) or Source(name, strangers=self.strangers)
             known.every_ms, known.hint = every_ms, hint
-            known.answers()  # What went wrong before may be mended.
+            known.answers()  # The earlier failure may have been fixed.
             known.clear_warning()
             if len(self._sources) < MAX_SOURCES:
                 self._sources[name] = known
         return known
 
     def begin_anew(self) -> None:
-        """Other sources are entered from now on; one that was there before goes on counting."""
+        """Start a new set of sources. A source that is registered again keeps its counts."""
         self._former, self._sources = self._sources, {}
 
     def new(self, name: str, every_ms: int = 0, hint: str = "nothing has come yet") -> Source:
-        """A source of its own, though another one may be called the same."""
+        """Register a separate source, adding a number to its name if the name is taken."""
         number, numbered = 1, name
         while numbered in self._sources:
             number += 1
@@ -191,12 +191,12 @@ class SourceRegister:
         return self.add(numbered, every_ms, hint)
 
     def states(self, now_ms: int) -> Iterator[SourceState]:
-        """How each is now."""
+        """Return the current state of each source."""
         return (source.state(now_ms) for source in self._sources.values())
 
 
 def _short(why: str) -> str:
-    """A reason without secrets, on one line."""
+    """Return a reason as one redacted line of at most ``MAX_WHY`` characters."""
     return " ".join(redact(mask_url_passwords(why[: 2 * MAX_WHY])).split())[:MAX_WHY]
 
 

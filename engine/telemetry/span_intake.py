@@ -1,7 +1,7 @@
-"""The door at which a rehearsal's fleet leaves its spans, for the engine's tape (a shell).
+"""Ingest endpoint that passes the demo fleet's spans to the engine's telemetry buffer.
 
-A fleet of one's own is told of its doors by whoever sets it up; a rehearsal's finds the address and
-the token in a file of the run that only its owner can read, for as long as the engine listens.
+The demo fleet reads the address and token from a private file in the data directory, which exists
+while the engine listens. A user's fleet is configured by its operator instead.
 """
 
 import asyncio
@@ -26,10 +26,10 @@ TAKE_EVERY_S = 0.5
 async def serve_span_intake(
     paths: RunPaths, keep: Callable[[Sequence[Span], int], None], clock: Clock
 ) -> AsyncGenerator[None]:
-    """Listen while the block lasts; ``keep`` gets the spans and the Unix milliseconds.
+    """Receive spans during the context, and call ``keep`` with them and the time in Unix ms.
 
     Raises:
-        Malformed: the token's file is not private.
+        Malformed: The token file is not private.
     """
     intake, token = Intake(), load_or_create_token(paths.door_token)
     async with open_doors(intake, token, Listen(), clock) as (_, port):

@@ -1,7 +1,7 @@
-"""Stacks that runtimes print, and the one line of each that says what was thrown (pure).
+"""Recognition of stack traces in logs, and of the line that names the exception. No I/O.
 
-Most runtimes name it first, with the form of a failure, and then the frames. Python names it last: there it
-is whatever stands behind the frames, however its class is called. All else says where, and never what.
+Most runtimes print the exception before the frames. Python prints it last, so the line after its
+frames is the exception, whatever its class name. All other lines only give locations.
 """
 
 import re
@@ -13,50 +13,51 @@ from engine.telemetry.loudness import is_frame
 __all__ = ["Part", "Stack", "leads_on", "stack_within_limit", "without_frames"]
 
 MOST_BELOW = 32
-"""Lines that a runtime prints with a frame, at most: some programs indent whatever they say."""
+"""Maximum number of lines that belong to one frame, because some programs indent all output."""
 MAX_STACK = 8_192
-"""Characters kept of a stack trace that comes in one record."""
+"""Maximum number of characters kept of a stack trace that arrives in one record."""
 _HEAD = "Traceback (most recent call last):"
 _NAMED = re.compile(r"[A-Za-z_][\w.<>]{0,200}(?:: |:?$)")
-"""A class, and perhaps its words."""
+"""A class name, optionally followed by a message."""
 _LEADS_ON = re.compile(r":(?: \[[^\[\]]{0,80}\]){0,4}$")
-"""Rails puts a request's id behind it."""
+"""A trailing colon. Rails may append a request ID."""
 _NAMED_WITHIN = re.compile(
-    # A stack in a stack, and one whose every line is indented; source that throws begins otherwise.
+    # An indented exception line, in a nested or fully indented trace. Source lines that raise one
+    # start differently.
     r"(?:\W|Caused by: |Suppressed: )*(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable|Group)(?=:| \(|$)"
 )
 
 _OF_RUBY = re.compile(r"[^\s:]{1,300}:\d{1,9}:in [^:]{1,200}: .*\((?:[A-Z]\w*::)*[A-Z]\w*\)$")
-"""Where, what and, in brackets, its class."""
+"""A Ruby exception line: location, message and the class in parentheses."""
 
 
 class Part(Enum):
-    """What a line is to a stack."""
+    """The role of a log line in a stack trace."""
 
     NONE = auto()
     HEAD = auto()
-    """Announces one, and says no more."""
+    """The header line that starts a traceback."""
     FRAME = auto()
-    """As bad as what it belongs to, an exception or a dump that somebody asked for."""
+    """A frame. It has the severity of its entry, which may be an exception or a requested dump."""
     BESIDE = auto()
-    """Printed with a frame: its source, an error's fields."""
+    """A line printed with a frame, such as source code or an error's fields."""
     THROWN = auto()
-    """What was thrown, whatever its class is called."""
+    """The exception line, whatever its class name."""
 
 
 class Stack:
-    """Tells the parts of stacks in one program's lines."""
+    """Classifies one program's consecutive log lines as parts of stack traces."""
 
     def __init__(self) -> None:
         self._is_open = self._ends_with_thrown = False
         self._below = 0
-        """Lines since the last frame."""
+        """Number of lines since the last frame."""
 
     def part(self, line: str, *, is_inner: bool) -> Part:
-        """What ``line``, without its indentation, is; ``is_inner`` tells whether it had any."""
+        """Classify ``line``, given without indentation. ``is_inner`` is whether it was indented."""
         self._below += 1
         if "\n" in line or self._below > MOST_BELOW:
-            self.end()  # Several lines in one have their whole stack with them.
+            self.end()  # A multi-line record contains its whole trace.
         if "\n" in line:
             return Part.NONE
         if line.endswith(_HEAD):
@@ -78,18 +79,18 @@ class Stack:
         return Part.THROWN if is_thrown else Part.NONE
 
     def end(self) -> None:
-        """Forget the stack: what comes now is no part of it."""
+        """End the current stack trace, so that later lines are not part of it."""
         self._is_open = self._ends_with_thrown = False
 
 
 @lru_cache(maxsize=4_096)
 def leads_on(template: str) -> bool:
-    """Whether a line's template only leads to what the next ones say: it ends in a colon."""
+    """Check whether a template only introduces the following lines, by ending in a colon."""
     return _LEADS_ON.search(template) is not None
 
 
 def stack_within_limit(text: str) -> str:
-    """Return ``text`` if it has several lines, without its middle lines if it is too long."""
+    """Return multi-line ``text``, with its middle removed if it is too long; "" for a single line."""
     if "\n" not in text.strip():
         return ""
     if len(text) <= MAX_STACK:
@@ -99,7 +100,7 @@ def stack_within_limit(text: str) -> str:
 
 
 def without_frames(text: str) -> str:
-    """``text`` of several lines with nothing left of its stacks but what was thrown."""
+    """Remove the stack frames from multi-line ``text``, keeping the exception lines."""
     if "\n" not in text:
         return text
     stack = Stack()

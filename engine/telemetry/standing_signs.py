@@ -1,4 +1,4 @@
-"""What a window's own detector says of its services now, and who may be such a detector (pure)."""
+"""The interface between a sliding window and its anomaly detector. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
@@ -8,31 +8,31 @@ from engine.vocabulary import SignalKind
 
 
 class StandingSign(NamedTuple):
-    """Something about a service that left its habit, and stays so."""
+    """An ongoing deviation of a service from its baseline."""
 
     service: str
     kind: SignalKind
     metric: str
-    """That shows it; empty where requests or log lines do."""
+    """The metric that deviates, or empty if the anomaly is in requests or logs."""
     likelihood: float
-    """That it is no chance, nor one of the things that a healthy fleet does now and then."""
+    """Probability that the anomaly is a real fault, not chance or normal occasional behaviour."""
     since_s: float
-    """When it began, as far as can be told."""
+    """Estimated start time of the anomaly."""
 
 
 class SignDetector(Protocol):
-    """Judges all that a window tells together; is handed records, unless it reads along with its history."""
+    """An anomaly detector for a window. It gets records unless it subscribes to the window's history."""
 
     def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
-        """Take one record in, or a log line that came so many times."""
+        """Ingest one record. ``times`` is a log line's repeat count."""
         ...
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Watch another fleet from now on."""
+        """Switch to monitoring these services and calls."""
         ...
 
     def standing(self, now_s: float) -> Sequence[StandingSign]:
-        """What stands now, likeliest first."""
+        """Return the active anomalies, most likely first."""
         ...
 
 

@@ -1,6 +1,6 @@
-"""Telemetry under names that no service of the fleet has: how much, and what it says of its sender (pure).
+"""Tracking of telemetry whose service name is not in the manifest. No I/O.
 
-Nothing of it is acted on. It is what a person is asked about: whose is this?
+This telemetry never triggers an action. It is used to ask the user which service it belongs to.
 """
 
 from collections import Counter
@@ -12,16 +12,18 @@ from engine.telemetry.service_names import ServiceNames
 __all__ = ["Stranger", "Strangers"]
 
 MAX_STRANGERS = 256
-"""Names that are counted. When there are more, whoever sent least is forgotten: a flood of names that are
-new each time cannot hide one that sends all day."""
+"""Maximum number of unknown names tracked. At the limit, the one with the fewest records is dropped.
+
+A flood of one-off names therefore cannot hide a regular sender.
+"""
 MAX_CHARACTERS = 80
-"""Of a name that people are asked about; it stands on one line with the question."""
+"""Maximum length of a tracked name, so that it fits on one line with the question to the user."""
 MAX_PLACES = 16
-"""Addresses, and names of those that it calls, that are kept of each."""
+"""Maximum number of own addresses, and of callee names, kept per unknown service."""
 MAX_LOOKED_AT = 64
-"""Spans of one batch that are looked at for them: the others say the same."""
+"""Maximum number of spans per batch that are examined for addresses. The rest repeat them."""
 ENOUGH = 50
-"""Records that are worth a question. Of alerts one is: somebody wanted to be woken by it."""
+"""Number of records at which the user is asked. One alert is enough, because it was meant to page."""
 _WORDS: dict[type[Record], str] = {
     Span: "span",
     Point: "metric value",
@@ -31,24 +33,23 @@ _WORDS: dict[type[Record], str] = {
 
 
 class Stranger:
-    """What came under one name."""
+    """The telemetry counts and addresses of one unknown service name."""
 
     def __init__(self, name: str) -> None:
-        """Nothing yet."""
         self.name = name
         self.count: Counter[type[Record]] = Counter()
         self.reached: set[str] = set()
-        """Where its servers say that they were called: ``host:port``."""
+        """The ``host:port`` addresses in its server spans."""
         self.calls: set[str] = set()
-        """Addresses and names of those that it calls."""
+        """The addresses and names of its callees."""
 
     @property
     def is_noticeable(self) -> bool:
-        """Whether people are to be asked about it."""
+        """Whether there is enough telemetry to ask the user about this name."""
         return self.count.total() >= ENOUGH or bool(self.count[Alert])
 
     def __str__(self) -> str:
-        """How much of what: ``3,464 spans and 12 log lines``."""
+        """Describe the record counts, as in ``3,464 spans and 12 log lines``."""
         parts = [
             f"{self.count[kind]:,} {word}{'s' if self.count[kind] > 1 else ''}"
             for kind, word in _WORDS.items()
@@ -57,7 +58,7 @@ class Stranger:
         return " and ".join([", ".join(parts[:-1]), parts[-1]] if parts[1:] else parts)
 
     def take(self, records: list[Record]) -> None:
-        """Count ``records``, and note where their sender answers and whom it calls."""
+        """Count ``records``, and collect the sender's own addresses and its callees."""
         self.count.update(map(type, records))
         for span in [it for it in records if isinstance(it, Span)][:MAX_LOOKED_AT]:
             if span.reached and len(self.reached) < MAX_PLACES:
@@ -67,18 +68,18 @@ class Stranger:
 
 
 class Strangers:
-    """All of them, in the order in which they came."""
+    """All unknown service names, in order of first appearance."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, Stranger] = {}
         self._speak: dict[type[Record], set[str]] = {kind: set() for kind in _WORDS}
 
     def __iter__(self) -> Iterator[Stranger]:
-        """Each of them."""
+        """Iterate over a snapshot of the unknown services."""
         return iter(tuple(self._by_name.values()))
 
     def hear(self, records: Iterable[Record], names: ServiceNames) -> None:
-        """Take in those of ``records`` that none of ``names`` sent."""
+        """Count the records whose service matches none of ``names``."""
         by_sender: dict[tuple[str, type[Record]], list[Record]] = {}
         for record in records:
             by_sender.setdefault((record.service, type(record)), []).append(record)
@@ -90,7 +91,7 @@ class Strangers:
                 self._of(name).take(sent)
 
     def is_heard(self, service: str, stranger: Stranger) -> bool:
-        """Whether ``service`` itself sends what came of ``stranger``, under a name that is known."""
+        """Check whether ``service`` already sends, under a known name, a record type of ``stranger``."""
         return any(service in self._speak[kind] for kind in stranger.count)
 
     def _of(self, name: str) -> Stranger:
@@ -104,5 +105,5 @@ class Strangers:
 
 
 def _can_be_asked_about(name: str) -> bool:
-    """Whether people can read ``name``, and paste it into a command as it is."""
+    """Check whether ``name`` is printable and can be pasted into a command as it is."""
     return 0 < len(name) <= MAX_CHARACTERS and name.isprintable() and name[0] not in "- "

@@ -1,10 +1,11 @@
-"""What a log line says that is itself an object, or begins with ``key=value`` pairs (pure).
+"""Extraction of the level and message from JSON and ``key=value`` log lines. No I/O.
 
-Loggers write for machines, and what collects their output often hands the whole line on as the
-text. Its level and its words then stand in quotes, where nothing counts that a user could have
-written; so they are taken out by their names. Nothing else of such a line is kept: the other
-fields are what varies. An object's fields are the logger's own, since it escapes what users write;
-of pairs only those at the beginning are, before the first whose name is not one of a logger's.
+Collectors often forward a whole structured line as text. Its level and message are then in quotes,
+which masking would remove, so they are extracted by field name. The other fields vary and are
+discarded.
+
+JSON fields are trusted, because the logger escapes user input. Of ``key=value`` pairs, only the
+leading ones with known logger field names are trusted.
 """
 
 import re
@@ -33,26 +34,29 @@ LEVELS = (
     *("leveldisplayname", "entrytype", "err_severity", "error_severity"),
 )
 VAGUE_LEVELS = ("s", "status", "at", "label")
-"""Fields that others use for something else: looked at where no other tells."""
+"""Fields that only some loggers use for the level. They are checked last."""
 SYSLOG_LEVELS = ("severity", "priority", "syslog.severity", "syslog.severity.code")
-"""Where a number is one of syslog's; ``level`` too, in GELF."""
+"""Fields whose numeric values are syslog severities. In GELF, ``level`` is one too."""
 PYTHON_LEVELS = ("levelno", "record.level.no", "level_number")
-"""Where it is one of Python's, ten below those of bunyan and pino."""
+"""Fields whose numeric values are Python levels, which are ten below those of bunyan and pino."""
 THROWN = (
     *("exception", "exception.type", "exc_type", "error.type", "exc_info", "stack_trace", "stack"),
     *("@x", "err.stack", "error.stack_trace"),
 )
-"""What loggers call each part: zap, logrus, bunyan, pino, structlog, loguru, tracing, Serilog, .NET, GELF,
-ECS, MongoDB, Monolog, PostgreSQL's ``jsonlog``, Windows' events, Docker's files. Letter case does not matter; a name with a point stands for a
-field of an object within."""
+"""Field names for an exception. Case is ignored, and a dot denotes a nested object.
+
+These names and those above come from zap, logrus, bunyan, pino, structlog, loguru, tracing,
+Serilog, .NET, GELF, ECS, MongoDB, Monolog, PostgreSQL's ``jsonlog``, Windows events and Docker's
+log files.
+"""
 STACKS = ("exception.stacktrace", "stacktrace", "error.stack", "traceback", "backtrace")
-"""Further names of a field with a stack trace."""
+"""Further field names for a stack trace."""
 ERRORS = (
     *("error.message", "exception.message", "err.message", "error", "err", "error_message"),
     *("fields.error", "fields.err", "record.exception.value", "attr.error", "attr.message"),
     *("attr.message.msg", "attr.error.errmsg"),
 )
-"""What they call an error's own words."""
+"""Field names for an error message."""
 SYSLOG_SEVERITIES = (
     "critical",
     "critical",
@@ -63,28 +67,28 @@ SYSLOG_SEVERITIES = (
     "info",
     "debug",
 )
-"""By syslog's numbers (RFC 5424): 0 emergency to 7 debug. GELF uses them for its level."""
+"""Severities by syslog number (RFC 5424), from 0 (emergency) to 7 (debug). GELF uses them too."""
 _SCALES_BY_FIELDS = (
     (frozenset({"short_message"}), SYSLOG_SEVERITIES),
     (frozenset({"reqid", "remoteaddr"}), ("debug", "info", "warning", "error", "critical")),
 )
-"""Small numbers mean something only beside a logger's other fields: those of GELF, of Nextcloud and ownCloud."""
+"""Scales for small level numbers, selected by the logger's other fields: GELF, Nextcloud, ownCloud."""
 _HEADS = frozenset(
     (*MESSAGES, *LEVELS, "at", "time", "ts", "t", "timestamp", "date", "caller", "logger", "source")
 )
-"""Names of the pairs with which a logger begins a line."""
+"""Keys that loggers write at the start of a ``key=value`` line."""
 _TIMES = frozenset({"time", "ts", "t", "timestamp"})
 MOST_THROWN = 200
-"""Characters of an exception that are kept with the words."""
+"""Maximum number of characters of an exception that are appended to the message."""
 NESTED = 2
-"""Lines within lines, and objects within objects, that are looked into."""
+"""Maximum depth to which nested lines and objects are unpacked."""
 
 _PAIR = re.compile(r'\s*([A-Za-z@][\w.@-]*)=("(?:[^"\\]|\\.)*"|[^\s"]*)(?=\s|$)')
 _ESCAPED = re.compile(r'\\(["\\])')
 
 
 def opened(line: str, nested: int = NESTED) -> str:
-    """What ``line`` says, after ``ERROR:`` where its own level says that; itself if it is plain."""
+    """Return a structured line's message, prefixed with ``ERROR:`` for errors. Others are unchanged."""
     start = line.lstrip()[:1]
     found = fields_in(line) if start == "{" else pairs_in(line) if "=" in line else {}
     if not found:
@@ -100,14 +104,14 @@ def opened(line: str, nested: int = NESTED) -> str:
 
 
 def first_text(found: Mapping[str, object], names: tuple[str, ...]) -> str:
-    """The first of the named fields that is a text and says something; else empty."""
+    """Return the first of the named fields that is a non-empty string, or an empty string."""
     texts = (found.get(name) for name in names)
     return next((text for text in texts if isinstance(text, str) and text), "")
 
 
 def level_in(found: Mapping[str, object]) -> str:
-    """The logger's word for how bad a line is, or what its number means; empty where it gives none."""
-    # Where a logger writes both, the word is plain, and the number one of many scales.
+    """Return a line's level word, converting a numeric level if necessary, or "" if it has none."""
+    # Prefer a word to a number, because numeric scales differ between loggers.
     word = next(
         (it for it in map(found.get, LEVELS) if isinstance(it, str) and not it.isdigit()), ""
     )
@@ -139,14 +143,14 @@ def level_in(found: Mapping[str, object]) -> str:
 
 
 def _number(value: object) -> int | None:
-    """A level that is a number, or the text of one."""
+    """Return an integer or a string of digits as an integer, or else None."""
     if isinstance(value, str) and value.isascii() and value.isdigit() and len(value) < 6:
         return int(value)
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
 def thrown_in(found: Mapping[str, object]) -> str:
-    """What was thrown: its type, its words, or both; empty where nothing was."""
+    """Return the exception's type, its message or both from a line's fields; "" if there is none."""
     thrown = without_frames(first_text(found, THROWN))
     words = first_text(found, ERRORS)
     if not words or words in thrown:
@@ -161,9 +165,9 @@ def stack_in(found: Mapping[str, object]) -> str:
 
 
 def fields_in(line: str) -> Mapping[str, object]:
-    """The fields of an object by their names in small letters; empty where ``line`` is none.
+    """Return the fields of a JSON object by lower-case name, or none if ``line`` is not an object.
 
-    Those of an object within are named ``outer.inner``.
+    Fields of nested objects are named ``outer.inner``.
     """
     try:
         found = msgspec.json.decode(line, type=dict[str, object])
@@ -186,7 +190,7 @@ def _flatten(
 
 
 def pairs_in(line: str) -> Mapping[str, object]:
-    """The pairs with which a logger begins ``line``."""
+    """Return the logger's ``key=value`` pairs at the start of ``line``."""
     found: dict[str, object] = {}
     end = 0
     while (pair := _PAIR.match(line, end)) is not None and pair[1].lower() in _HEADS:
@@ -198,9 +202,9 @@ def pairs_in(line: str) -> Mapping[str, object]:
 
 
 def _behind_context(line: str, end: int) -> dict[str, object]:
-    """Return the logger's pairs after ``end``, where it writes context between time and level.
+    """Return the logger's pairs after ``end``, for lines with context between the time and the level.
 
-    A line that is not all pairs, or repeats a name, may contain a visitor's text and yields none.
+    A line that is not all pairs, or repeats a key, may contain user input and gives no pairs.
     """
     pairs: dict[str, object] = {}
     while (pair := _PAIR.match(line, end)) is not None and pair[1].lower() not in pairs:

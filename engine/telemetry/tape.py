@@ -1,7 +1,7 @@
-"""The tape: the last hours of telemetry beside the ledger, from which recordings are cut (a shell).
+"""The telemetry buffer: a file with the last hours of telemetry, from which recordings are exported.
 
-Bounded and unverified, like the trace: a damaged tape is begun anew. What was seen is kept as
-records, a second at a time, so that a stretch can be found by its time and read without the rest.
+It is stored next to the ledger, but is size-limited and not verified; a corrupt file is recreated.
+Each row holds one second of records, so a time range can be read without the rest.
 """
 
 import sqlite3
@@ -21,15 +21,15 @@ from engine.telemetry.records import LogRecord, Point, Span
 from engine.telemetry.samples import Observation, StatusSeen
 
 MAX_KEPT = 7_200
-"""Seconds of telemetry kept: two hours, about 15 MB for the demo fleet."""
+"""Number of seconds kept: two hours, or about 15 MB for the demo fleet."""
 MAX_PIECE_BYTES = 16 << 20
-"""Of one second, unpacked."""
+"""Maximum uncompressed size of one second of telemetry."""
 ROW_BYTES = MAX_PIECE_BYTES + (1 << 16)
-"""What does not get smaller when it is packed gets a little longer."""
+"""Maximum row size. Incompressible data grows slightly when it is compressed."""
 MAX_PER_SECOND = 20_000
-"""Records of one second; more are dropped and counted."""
+"""Maximum number of records per second. Further records are dropped and counted."""
 _OF_OWN_FLEET = 1
-"""Stands in the file's ``user_version``."""
+"""Value of SQLite's ``user_version`` that marks a user's fleet, as opposed to the demo fleet."""
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS tape (
     id INTEGER PRIMARY KEY, at_s REAL NOT NULL, piece BLOB NOT NULL
@@ -44,7 +44,7 @@ class Piece(msgspec.Struct, frozen=True, array_like=True):
     logs: tuple[LogRecord, ...] = ()
     spans: tuple[Span, ...] = ()
     status: FleetStatus | None = None
-    """The newest word of the orchestrator: releases and when they went live."""
+    """The orchestrator's latest status, including the releases and when they went live."""
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -52,12 +52,12 @@ _decoder = msgspec.msgpack.Decoder(Piece)
 
 
 class Tape:
-    """Takes what is seen; writes it a second at a time and forgets the oldest."""
+    """Writes telemetry to the buffer file once per second, and deletes the oldest rows."""
 
     def __init__(self, path: Path, *, is_rehearsal: bool = True) -> None:
-        """Open the tape at ``path``; a damaged one is begun anew.
+        """Open the buffer at ``path``, recreating it if it is corrupt.
 
-        ``is_rehearsal`` says whose fleet it is of: what agents see of a rehearsal's is not all.
+        ``is_rehearsal`` marks the demo fleet, whose agents receive only part of the recorded telemetry.
         """
         self._path = path
         self._schema = f"{_SCHEMA}PRAGMA user_version = {0 if is_rehearsal else _OF_OWN_FLEET};"
@@ -66,16 +66,16 @@ class Tape:
         self._status: FleetStatus | None = None
         self._second = 0
         self.dropped = 0
-        """Records that were too many, or could not be written."""
+        """Number of records that exceeded the limit or could not be written."""
 
     def see(self, seen: Observation) -> None:
-        """Take one observation of the fleet in."""
+        """Add one observation."""
         if isinstance(seen, StatusSeen):
             self._status = seen.status
         self.take(records_of(seen), seen.at_ms)
 
     def take(self, records: Sequence[Told], now_ms: int) -> None:
-        """Take records in; a second that is over is written."""
+        """Add records, first writing the previous second if it has ended."""
         if now_ms // 1_000 != self._second:
             self.flush()
             self._second = now_ms // 1_000
@@ -84,7 +84,7 @@ class Tape:
         self._waiting += records[: max(0, room)]
 
     def flush(self) -> None:
-        """Write what is waiting."""
+        """Write the pending records."""
         waiting, self._waiting = self._waiting, []
         if not waiting and self._status is None:
             return
@@ -109,16 +109,16 @@ class Tape:
             self._db = begin_anew(self._db, self._path, self._schema)
 
     def close(self) -> None:
-        """Write what is waiting and close the file."""
+        """Write the pending records and close the file."""
         self.flush()
         self._db.close()
 
 
 def pieces(path: Path, from_s: float, to_s: float) -> Iterator[Piece]:
-    """The seconds of a tape in ``from_s..to_s`` (Unix), in order.
+    """Yield the buffered seconds in ``from_s..to_s`` (Unix seconds), in order.
 
     Raises:
-        Malformed: the file is missing or damaged; names it.
+        Malformed: The file is missing or corrupt.
     """
     try:
         with reading(path, ROW_BYTES) as database:
@@ -137,10 +137,10 @@ def pieces(path: Path, from_s: float, to_s: float) -> Iterator[Piece]:
 
 
 def is_of_rehearsal(path: Path) -> bool:
-    """Whether a tape is of a rehearsal's fleet, not of one's own.
+    """Check whether a buffer file was recorded from the demo fleet.
 
     Raises:
-        Malformed: the file is missing or damaged; names it.
+        Malformed: The file is missing or corrupt.
     """
     try:
         with reading(path, ROW_BYTES) as database:
@@ -151,10 +151,10 @@ def is_of_rehearsal(path: Path) -> bool:
 
 
 def reach(path: Path) -> tuple[float, float]:
-    """First and last second on a tape (Unix).
+    """Return the first and last second in a buffer file, as Unix times.
 
     Raises:
-        Malformed: the file is missing, damaged or empty; names it.
+        Malformed: The file is missing, corrupt or empty.
     """
     try:
         with reading(path, ROW_BYTES) as database:

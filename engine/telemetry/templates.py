@@ -1,10 +1,10 @@
-"""Log templates, mined online: what is constant in lines of one kind, typed where it varies (pure).
+"""Online mining of log templates, in which variable parts become typed placeholders. No I/O.
 
-Drain's idea (He et al., ICWS 2017): a tree of fixed depth by number of words and first words leads
-to a few candidates, of which the most similar one takes the line; words that differ become a
-placeholder. What is variable by its form alone is typed first (number, id, address, time, path,
-quoted text), so that templates are the same whichever line came first. Everything is bounded: a
-line that fits nowhere once the tree is full counts under a template of its length.
+This follows Drain (He et al., ICWS 2017). A fixed-depth tree, keyed by word count and first word,
+selects a few candidate templates. The most similar one takes the line, and differing words become a
+placeholder. Numbers, IDs, addresses, times, paths and quoted text are masked first, so templates do
+not depend on the order of lines. The tree is bounded; once it is full, lines that match nothing get
+template number 0.
 """
 
 import re
@@ -17,21 +17,21 @@ from engine.telemetry.structured import opened
 
 MAX_WORDS = 40
 MAX_TEMPLATES = 4_000
-"""Told apart by one miner; twice Drain's usual need for one system's whole log."""
+"""Maximum number of templates per miner: twice what Drain typically needs for a whole system."""
 MAX_BRANCHES = 64
-"""Different first words of one length; further ones share a branch."""
+"""Maximum number of distinct first words per word count. Further words share one branch."""
 MAX_OF_BRANCH = 100
-"""Templates of one branch: what a line costs at most, whatever somebody writes."""
+"""Maximum number of templates per branch, which limits the cost of matching any line."""
 MAX_REMEMBERED = 20_000
 MAX_KEPT = 4_096
-"""Characters of a line whose typed form is remembered."""
+"""Maximum length of a line whose masked form is cached."""
 SIMILARITY = 0.6
-"""Share of equal words that makes a line one of a template's."""
+"""Minimum share of equal words for a line to match a template."""
 ANY = "<*>"
 _WORD_LIMIT = 64
 
 _NO_PORT_IN_USE = r"(?!(?<=[Pp]ort )\d{1,5} (?:(?:is|was) )?(?:already )?in use\b)"
-"""Before a number that varies: the port on which a program could not listen is always the same."""
+"""Prevents masking of the port in "port N is already in use", which is constant."""
 _TYPES = (
     (
         re.compile(
@@ -56,30 +56,32 @@ _TYPES = (
         "",
     ),
 )
-"""Forms of what varies, what stands for each, and what is in every text of that form: most lines
-lack most of it, and are not searched."""
+"""Pattern, placeholder and required substring for each type of variable.
+
+A pattern is skipped for lines that lack its substring, which most do.
+"""
 _LISTENING = re.compile(
     r"(?P<before>\b(?:bind(?:\(\)| socket)?(?: to| on)?|listen|in use(?:\)(?: for)?|:)?)"
     r" (?:(?:address|tcp[46]?|udp[46]?) )?[(\[]?)"
     r"(?:(?:\d{1,3}(?:\.\d{1,3}){3}|\[[0-9a-fA-F:]{2,39}\]|::1?|\*)?:|'[\d.:]{2,15}', )(?P<port>\d{1,5})\b"
 )
-"""The same behind an address: the ports of clients are others each time."""
+"""The listen address in a bind error. Its port is kept, unlike client ports, which vary."""
 _BETWEEN_WORDS = re.compile(rf"(?<=[a-z] ){_NO_PORT_IN_USE}\d{{1,12}}(?= [a-z]|$)")
 _QUOTED = re.compile(r"""(?<!\\)"(?:[^"\\]++|\\.)*+"|(?<![\w\\])'(?:[^'\\]++|\\.)*+'""")
-"""An escaped quote begins nothing: searched on from each of them, a line without an end would take for ever."""
+"""Quoted text. An escaped quote cannot start a match, which avoids rescanning unterminated lines."""
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]+")
 _SPLIT = re.compile(r"[\s,;=|]+|(?<=[:\[\](){}])|(?=[\[\](){}])")
 
 
 class Template(NamedTuple):
-    """A kind of line: its number in its miner, and what is constant in it."""
+    """A log template: its number in the miner and its text."""
 
     number: int
     text: str
 
 
 class _Group:
-    """Lines of one kind."""
+    """The group of log lines that share one template."""
 
     __slots__ = ("is_failure", "number", "words")
 
@@ -87,26 +89,26 @@ class _Group:
         self.number = number
         self.words = words
         self.is_failure = is_failure
-        """Whether the first line of the kind had the form of a failure."""
+        """Whether the group's first line looked like a failure."""
 
 
 def steady(line: str) -> str:
-    """``line`` with one and the same number wherever a whole one stands between words.
+    """Replace each whole number between words with the same constant.
 
-    Most lines that differ are equal then, and what was found out of one holds for all.
+    Most similar lines then become identical, so cached results apply to all of them.
     """
     return _BETWEEN_WORDS.sub("7", line)
 
 
 def typed(line: str) -> str:
-    """What a line says, redacted, with a typed placeholder for what is variable by its form."""
+    """Return a redacted log line with typed placeholders for its variable parts."""
     line = steady(line)
     return _typed(line) if len(line) <= MAX_KEPT else _typed.__wrapped__(line)
 
 
 @lru_cache(maxsize=4_096)
 def _typed(line: str) -> str:
-    """The same, remembered for a while: most of a log is the same few lines again and again."""
+    """Redact and mask a line. Cached, because most of a log is the same few lines repeated."""
     line = redact(opened(line))[: MAX_WORDS * _WORD_LIMIT]
     if not line.isprintable():
         line = _CONTROL.sub(" ", line)
@@ -130,18 +132,18 @@ class TemplateMiner:
 
     def __init__(self) -> None:
         self.overflowed = 0
-        """Lines that came when the tree was full and fitted no template."""
+        """Number of lines that matched no template while the tree was full."""
         self._tree: dict[tuple[int, str], list[_Group]] = {}
         self._branches: dict[int, int] = {}
         self._groups: list[_Group] = []
         self._remembered: dict[str, int] = {}
 
     def number(self, line: str) -> int:
-        """The number of the line's template; 0 where the tree is full and none fits."""
+        """Return the number of a line's template, or 0 if the tree is full and none matches."""
         return self.number_of_typed(typed(line))
 
     def number_of_typed(self, form: str) -> int:
-        """The same of a line that was redacted and typed at the entrance, as a window has them."""
+        """Return the template number of an already redacted and masked line, or 0 if there is no room."""
         form = form[: MAX_WORDS * _WORD_LIMIT]
         known = self._remembered.get(form)
         if known is None:
@@ -152,14 +154,14 @@ class TemplateMiner:
         return known
 
     def text(self, number: int) -> str:
-        """What is constant in the template's lines, as far as is known by now."""
+        """Return the current text of the template with this number."""
         return " ".join(self._groups[number - 1].words) if number else ANY
 
     def __len__(self) -> int:
         return len(self._groups)
 
     def is_failure(self, number: int) -> bool:
-        """Whether the template's lines read like failures (``engine.telemetry.loudness``)."""
+        """Check whether the template's lines look like failures (``engine.telemetry.loudness``)."""
         return number > 0 and self._groups[number - 1].is_failure
 
     def _place(self, line: str) -> int:
@@ -183,7 +185,7 @@ class TemplateMiner:
         return group.number
 
     def _branch(self, words: list[str]) -> tuple[int, str]:
-        """Where lines of this form are kept: by length and first constant word."""
+        """Return the tree key for a line: its word count and its first constant word."""
         length = len(words)
         first = next((word for word in words[:3] if not word.startswith("<")), ANY)
         if (length, first) not in self._tree:
@@ -194,7 +196,7 @@ class TemplateMiner:
 
 
 def _likeness(template: list[str], words: list[str]) -> float:
-    """Share of the words that are the same; a placeholder of the template counts half."""
+    """Return the share of matching words. A placeholder in the template counts as half a match."""
     if not words:
         return 1.0
     same = sum(1.0 if a == b else 0.5 * (a == ANY) for a, b in zip(template, words, strict=True))

@@ -1,4 +1,4 @@
-"""What joined spans say, counted by time: work, ways, entries and the calls that they make (pure)."""
+"""Per-bin statistics of joined spans: self time, transit time, requests and their calls. No I/O."""
 
 from collections.abc import Sequence
 from typing import NamedTuple, TypeVar
@@ -8,11 +8,11 @@ from engine.telemetry.joining import Edge, Operation, SpanJoin
 from engine.telemetry.records import Span
 
 MAX_KEYS = 20_000
-"""Operations, gaps and calls that are told apart, each."""
+"""Maximum number of distinct keys in each table."""
 
 
 class Made(NamedTuple):
-    """What an entry of a kind calls."""
+    """A call from an operation's incoming request to another service."""
 
     operation: Operation
     callee: str
@@ -22,41 +22,41 @@ KeyT = TypeVar("KeyT", Operation, Edge, Made)
 
 
 class TraceBook:
-    """Counts of operations and calls, from spans in the order of their ends."""
+    """Counts of operations and calls. Spans must be added in order of end time."""
 
     def __init__(self) -> None:
         self.join = SpanJoin(self)
         self._overflowed = 0
         self.work: dict[Operation, Binned] = {}
-        """Own time of operations; errors are those that no child's error explains."""
+        """Self time of each operation. Errors are those not explained by a child's error."""
         self.gaps: dict[Edge, Binned] = {}
-        """Time on the way of calls; errors are calls that failed."""
+        """Transit time of the calls on each edge. Errors are failed calls."""
         self.entries: dict[Operation, Binned] = {}
-        """How often each kind of work was asked for from outside its service."""
+        """Number of incoming requests to each operation from outside its service."""
         self.calls: dict[Made, Binned] = {}
-        """Calls made by entries."""
+        """Number of calls that each operation's requests made to each callee."""
 
     @property
     def dropped(self) -> int:
-        """Children whose parent never came, or who were too many, and keys beyond the most kept."""
+        """Number of spans dropped because they could not be joined or exceeded ``MAX_KEYS``."""
         return self.join.dropped + self._overflowed
 
     def add(self, span: Span) -> None:
-        """Take one ended span in; it counts once its children have had time to come."""
+        """Add a finished span. It is counted after the grace period for its children."""
         self.join.add(span)
 
     def tell_way(self, edge: Edge, span: Span, own_ms: float, *, failed: bool) -> None:
-        """Count one call."""
+        """Count one call and its transit time."""
         self._count(self.gaps, edge, span, own_ms, failed=failed)
 
     def tell_work(
         self, operation: Operation, span: Span, own_ms: float | None, *, failed: bool
     ) -> None:
-        """Count one piece of work."""
+        """Count one operation and its self time."""
         self._count(self.work, operation, span, own_ms, failed=failed)
 
     def tell_entry(self, operation: Operation, span: Span, called: Sequence[str]) -> None:
-        """Count one entry and what it called."""
+        """Count one incoming request and its downstream calls."""
         self._count(self.entries, operation, span, None, failed=span.error)
         for callee in called:
             self._count(self.calls, Made(operation, callee), span, None, failed=False)

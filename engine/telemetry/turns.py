@@ -1,18 +1,23 @@
-"""Who asks an address of one's own when, and what one process makes of the answers (pure).
+"""Rotation schedule and retry logic for probes and health checks. No I/O.
 
-Each process that watches a fleet asks for itself, and all together are seldom enough that even a site
-that is slow already does not feel it. Nobody has to be told whose turn it is: the time of day is cut into
-turns, and each process knows its place. While all is well only every third turn is used: one request in six
-seconds, and one a minute by the process that only shows how things are. Whoever gets no good answer within
-three seconds asks once more before he says so. From then on, or once an incident is about it, each turn is
-used: the others ask soon, and one bad answer of their own is enough. The process that only shows how things are
-then asks every 24 seconds, and every 12 whether users are served.
+Each process runs its own checks, at a combined rate low enough not to burden a site that is already
+slow. No coordination is needed: wall-clock time is divided into turns, and each process knows its
+slot.
 
-One good retry does not clear a failed probe: behind a load balancer it may have reached another replica. After a
-short run of failures an agent sends a few follow-up requests to the page of users, and reports every result.
+While all is healthy, only every third turn is used. The agents together send one request in six
+seconds, and the observer (the engine, which only displays status) one per minute. Without a good
+response in three seconds, an agent retries once before it reports a failure.
 
-As turns are never shorter than two fifths of the patience, the agents have no more than three requests open while
-the site does not answer. The engine adds one when an incident begins. Follow-up requests start only after a good answer.
+After a failure or during an incident, every turn is used and one bad response is enough. The
+observer then checks every 24 seconds, or every 12 for the user-facing URL.
+
+One good retry does not clear a failed probe, because a load balancer may have sent it to another
+replica. After a short series of failures, an agent sends a few follow-up requests and reports every
+result.
+
+A turn is at least two fifths of the timeout, so the agents have at most three requests open to an
+unresponsive site. The engine adds one when an incident begins. Follow-up requests start only after
+a good response.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -29,69 +34,72 @@ __all__ = ["Ask", "Drop", "Heard", "Place", "Told", "Visits", "address_of", "all
 
 TURN_MS = 2_000
 CALM_EVERY = 3
-"""While all is well one turn of so many is used."""
+"""While all checks are healthy, one turn in this many is used."""
 AGAIN_MS = 3_000
-"""After so long without a good answer it is asked once more: a service that restarts is back by then."""
+"""Time without a good response before a retry. A restarting service is usually back by then."""
 PATIENCE_MS = 5_000
-"""Who waits longer goes away; what comes before that was only slow."""
+"""Request timeout, after which a user would give up. An earlier response only counts as slow."""
 MOST_URGENT = 20
-"""So often on end what gives no good answer is asked sooner: somebody may have stopped it for good."""
+"""Consecutive failures after which a URL returns to the normal rate; it may be stopped for good."""
 ONLOOKER_EVERY = 4
-"""The process that only shows how things are has one turn between others in so many rounds of them."""
+"""The observer gets one turn in this many rounds."""
 ONLOOKER_OF_USERS_EVERY = 2
-"""The same where the page of users is: screens show first of all whether they are served."""
+"""At the user-facing address, which the UI shows first, the observer gets one in this many rounds."""
 ONLOOKER_CALM_EVERY = 12
-"""And while all is well it uses one in so many."""
+"""While all checks are healthy, the observer uses one turn in this many rounds."""
 MISSED_MS = 1_000
-"""Who comes so much too late to his turn leaves it out: the next one's may have begun."""
+"""A process that is later than this for its turn skips it, to avoid overlapping the next one."""
 STOOD_STILL_MS = 1_000
-"""Between two looks at the clock; whoever slept through more of it did not wait meanwhile."""
+"""A longer gap between two steps means that the process was stalled, and does not count as waiting."""
 FIRST_ROUND_APART_MS = 750
-"""Between the first requests of two processes that start together."""
+"""Offset between the first requests of processes that start together."""
 FOLLOW_UPS = 6
-"""Requests after a failure and a good retry. If half of all requests fail, two of them fail in 9 cases of 10."""
+"""Number of follow-up requests after a failure and a good retry.
+
+If half of all requests fail, at least two of these fail in 9 cases out of 10.
+"""
 FOLLOW_UP_EVERY_MS = 750
 ENOUGH_FAILURES = 2
-"""Follow-up requests end after so many have failed."""
+"""Follow-up requests stop after this many failures."""
 MAX_OPEN_FOLLOW_UPS = 3
 SHORT_RUN = 3
-"""A good answer after more failed visits in a row is the end of an outage, and gets no follow-up requests."""
+"""A good response after more consecutive failures ends an outage, and needs no follow-up requests."""
 _PORTS = {"http": 80, "https": 443}
 
 
 class Place(msgspec.Struct, frozen=True):
-    """Which of how many agents a process is; from ``agents`` on it only looks on."""
+    """A process's position in the rotation. A ``number`` of ``agents`` or more is the observer."""
 
     number: int = 0
     agents: int = 1
 
 
 class Heard(msgspec.Struct, frozen=True):
-    """What came of one request, and how long that was awaited."""
+    """The result and duration of one request."""
 
     answer: HealthAnswer
     took_ms: int
     ago_ms: int = 0
-    """How long before it was told."""
+    """Age of the result when it was reported."""
     reason: str = ""
-    """Why the request failed, as ``engine.telemetry.probe_failures`` names it."""
+    """Why the request failed, as defined in ``engine.telemetry.probe_failures``."""
 
 
 class Ask(msgspec.Struct, frozen=True):
-    """Begin a request, and give its answer back under this number."""
+    """Effect: send a request, and report its result under ``number``."""
 
     number: int
     question: str
 
 
 class Drop(msgspec.Struct, frozen=True):
-    """Nobody waits for the answer to this request any more."""
+    """Effect: cancel the request with this number."""
 
     number: int
 
 
 class Told(msgspec.Struct, frozen=True):
-    """A question is answered: oldest first, what came of each request that it took."""
+    """Effect: report a finished check, with the result of each of its requests, oldest first."""
 
     question: str
     heard: tuple[Heard, ...]
@@ -106,53 +114,53 @@ class _Request(msgspec.Struct):
 
 
 class _Visit(msgspec.Struct):
-    """One question, with the one or two requests that it takes."""
+    """One check of a URL in progress, which takes one or two requests."""
 
     question: str
     began_ms: int
     may_ask_again: bool
     open: list[_Request]
     heard: list[tuple[int, Heard]]
-    """What was no good answer, and when it came."""
+    """The results so far, each with its arrival time."""
 
 
 class _FollowUp(msgspec.Struct):
-    """The requests that tell a single failure from intermittent ones."""
+    """State of the follow-up requests that distinguish a single failure from intermittent ones."""
 
     next_ms: int
     overdue: int = 0
-    """The number of the request that the good retry overtook. It still has its time to answer."""
+    """Number of the request that the good retry overtook. It may still respond before its timeout."""
     left: int = FOLLOW_UPS
     failures: int = 0
 
 
 class Visits:
-    """What one process asks at one address."""
+    """Schedules one process's checks of one host and port."""
 
     def __init__(
         self, address: str, questions: Sequence[str], place: Place, *, of_users: bool = False
     ) -> None:
-        """Of the ``questions``, which are URLs, the first is asked as often as all others together.
+        """Create a schedule for the URLs in ``questions``. The first is checked as often as all others.
 
-        It is the page ``of_users``, where that is at this address.
+        ``of_users`` means that the first URL is the user-facing one.
         """
         first, *others = questions
         self._order = [it for other in others for it in (first, other)] or [first]
         self._place = place
         self._only_looks = place.number >= place.agents
         self._onlooker_every = ONLOOKER_OF_USERS_EVERY if of_users else ONLOOKER_EVERY
-        # Not all addresses at once.
+        # Stagger the addresses.
         self._offset_ms = crc32(address.encode()) % (CALM_EVERY * TURN_MS)
         self._new = list(questions)
-        """What has not been answered yet; it is asked first."""
+        """URLs without any result yet. They are checked first."""
         self._is_new = True
-        """Whether nothing has."""
+        """Whether no check has finished yet."""
         self._well: set[str] = set()
-        """What has ever been answered well."""
+        """URLs that have been healthy at least once."""
         self._ill: set[str] = set()
-        """What of that was not when it was asked last."""
+        """Previously healthy URLs whose latest check failed."""
         self._bad: dict[str, int] = {}
-        """How often on end."""
+        """Number of consecutive failures of each URL."""
         self._visit: _Visit | None = None
         self._follow_up: _FollowUp | None = None
         """Set while the visit consists of follow-up requests."""
@@ -160,16 +168,16 @@ class Visits:
         self._was_in_question = False
         self._first_round_ms: int | None = None
         self._turns = 0
-        """That this process has used; an agent, since something is wrong."""
+        """Number of turns used; for an agent, counted since the current problem began."""
         self._numbers = 0
         self._last_turn = -1
         self._looked_ms: int | None = None
 
     def step(self, wall_ms: int, now_ms: int, in_question: Collection[str] = ()) -> list[Effect]:
-        """What to do now; to be called several times a second.
+        """Advance the schedule and return the effects to execute. Call several times per second.
 
-        ``wall_ms`` is the time of day, which all processes share, and ``now_ms`` that of a clock that nobody sets.
-        An incident is about what the questions ``in_question`` ask.
+        ``wall_ms`` is the wall-clock time that all processes share, and ``now_ms`` is monotonic
+        time. ``in_question`` lists the URLs that an open incident concerns.
         """
         self._sleep_through(now_ms)
         effects = list(self._wait(now_ms, in_question=bool(in_question)))
@@ -187,7 +195,7 @@ class Visits:
     def answered(
         self, number: int, answer: HealthAnswer, now_ms: int, reason: str = ""
     ) -> list[Effect]:
-        """What follows from the answer to a request; nothing where nobody waits for it any more."""
+        """Process a request's result and return the effects; none if the request was cancelled."""
         visit = self._visit
         request = next((it for it in visit.open if it.number == number), None) if visit else None
         if visit is None or request is None:
@@ -199,7 +207,7 @@ class Visits:
         if answer is not HealthAnswer.WELL:
             visit.heard.append((now_ms, heard))
             return self._end(visit, now_ms) if len(visit.heard) > 1 and not visit.open else []
-        # Whoever asked again because nothing came has waited since he asked first.
+        # If an unanswered request was retried, measure the wait from the first request.
         began_ms = min([request.began_ms, *(it.began_ms for it in visit.open)])
         visit.heard.append((now_ms, Heard(answer, now_ms - began_ms)))
         overtaken = [it for it in visit.open if it.number < number]
@@ -214,10 +222,10 @@ class Visits:
             self._follow_up = _FollowUp(now_ms + FOLLOW_UP_EVERY_MS, kept[0].number if kept else 0)
         return effects
 
-    # --- follow-up requests ---------------------------------------------------------------------
+    # --- Follow-up requests -----------------------------------------------------------------------
 
     def _needs_follow_up(self, visit: _Visit, *, is_overtaken: bool) -> bool:
-        """Check whether the good answer that ends ``visit`` comes after a short run of failures."""
+        """Check whether the good response that ends ``visit`` follows a short series of failures."""
         question = visit.question
         if self._only_looks or question != self._users_page or question not in self._well:
             return False
@@ -258,15 +266,15 @@ class Visits:
             follow_up.next_ms = now_ms + FOLLOW_UP_EVERY_MS
             yield self._ask(visit, now_ms)
 
-    # --- whose turn it is -----------------------------------------------------------------------
+    # --- Rotation ---------------------------------------------------------------------------------
 
     @property
     def _is_close(self) -> bool:
-        """Whether this process itself has a reason to ask soon."""
+        """Whether this process should check at the fast rate: at startup or after a failure."""
         return self._is_new or bool(self._ill)
 
     def _due(self, wall_ms: int, in_question: Collection[str]) -> str | None:
-        """What to ask now, if a turn of this process has just begun."""
+        """Return the URL to check if this process's turn has just begun, or else None."""
         turn, into_ms = divmod(wall_ms + self._offset_ms, TURN_MS)
         if turn == self._last_turn or into_ms > MISSED_MS:
             return None
@@ -280,24 +288,24 @@ class Visits:
         self._turns = self._turns + 1 if urgent or self._only_looks else 0
         rounds, is_odd = divmod(self._turns, 2)
         if self._only_looks:
-            # Its turns are so far apart that, by the time of day, some questions would never come up.
+            # The observer's turns are so far apart that choosing by time would skip some URLs.
             others = [*urgent, *self._order[1::2]] or self._order
             return others[rounds % len(others)] if is_odd else self._order[0]
-        if is_odd:  # Not all agents begin with the same one.
+        if is_odd:  # Start each agent on a different URL.
             return urgent[(rounds + self._place.number) % len(urgent)]
         return self._order[turn // CALM_EVERY % len(self._order)]
 
     def _first_round(self, now_ms: int) -> str | None:
-        """Return a question that this process has never asked, without waiting for a turn.
+        """Return a URL that this process has never checked, without waiting for a turn.
 
-        Only what has answered well can open an incident, so every process needs its first answers soon.
+        Only a URL that has been healthy can open an incident, so every process needs its first results early.
         """
         if self._first_round_ms is None:
             self._first_round_ms = now_ms + self._place.number * FIRST_ROUND_APART_MS
         return self._new[0] if self._new and now_ms >= self._first_round_ms else None
 
     def _is_mine(self, turn: int, *, is_calm: bool) -> bool:
-        """Whether this process uses a turn."""
+        """Check whether ``turn`` belongs to this process."""
         number, between = divmod(turn, CALM_EVERY)
         if between == 1 and number % self._onlooker_every == self._onlooker_every - 1:
             every = ONLOOKER_CALM_EVERY if is_calm else self._onlooker_every
@@ -305,12 +313,12 @@ class Visits:
         if is_calm and between:
             return False
         agents, questions = self._place.agents, len(self._order)
-        # Where both numbers have a divisor in common, some would never come to ask some questions.
+        # If the two counts share a divisor, some agents would otherwise never check some URLs.
         shift = number // lcm(agents, questions) % gcd(agents, questions)
         first = number + shift + between * ((agents + 1) // CALM_EVERY)
         return first % agents == self._place.number
 
-    # --- one visit ------------------------------------------------------------------------------
+    # --- A single check ---------------------------------------------------------------------------
 
     def _ask(self, visit: _Visit, now_ms: int) -> Ask:
         self._numbers += 1
@@ -318,7 +326,7 @@ class Visits:
         return Ask(self._numbers, visit.question)
 
     def _sleep_through(self, now_ms: int) -> None:
-        """Leave out the time in which this process stood still, and perhaps its whole machine."""
+        """Exclude time during which this process or its machine was stalled from the timeouts."""
         slept_ms = now_ms - self._looked_ms if self._looked_ms is not None else 0
         self._looked_ms = now_ms
         if slept_ms > STOOD_STILL_MS and self._visit is not None:
@@ -327,7 +335,7 @@ class Visits:
                 request.began_ms += slept_ms
 
     def _wait(self, now_ms: int, *, in_question: bool) -> Iterator[Effect]:
-        """Go on with what was asked: give up, ask once more, or say what came of it."""
+        """Advance the current check: time out requests, retry once, or report the result."""
         visit = self._visit
         if visit is None:
             return
@@ -335,7 +343,9 @@ class Visits:
             yield from self._continue_follow_up(self._follow_up, visit, now_ms)
             return
         if in_question:
-            visit.may_ask_again = False  # Somebody else has: one bad answer is enough.
+            visit.may_ask_again = (
+                False  # Another agent has already seen a failure, so one is enough.
+            )
         for request in list(visit.open):
             waited_ms = now_ms - request.began_ms
             is_second = request.began_ms > visit.began_ms
@@ -367,20 +377,20 @@ class Visits:
             else:
                 self._ill.discard(
                     visit.question
-                )  # It stays so; an incident about it has it asked all the same.
+                )  # Return to the normal rate. An open incident still gets it checked often.
         return [Told(visit.question, heard)]
 
 
 def all_asked_ms(agents: int) -> int:
-    """So long after an incident began to be about it, each agent has asked a question and has its answer.
+    """Return the maximum time from an incident's start until every agent has a check result.
 
-    Nobody misses his turn twice: the second round is for whoever left his to a process that only looks on.
+    Two rounds are allowed, because an agent may lose one turn to the observer but never two.
     """
     return 2 * agents * TURN_MS + PATIENCE_MS
 
 
 def address_of(url: str) -> str:
-    """The host and port that ``url`` asks."""
+    """Return the ``host:port`` that ``url`` connects to."""
     parts = urlsplit(url)
     host = "127.0.0.1" if parts.hostname in ("localhost", "::1") else parts.hostname
     return f"{host}:{parts.port or _PORTS.get(parts.scheme, 0)}"

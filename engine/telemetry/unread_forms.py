@@ -1,7 +1,7 @@
-"""Which form of line was understood least: the most frequent one that was left out or gave no level (pure).
+"""Tracking of the most frequent log line format that was unparsable or had no level. No I/O.
 
-A log may have thousands of such lines, of a few kinds. Each is masked and counted; when there are too many
-kinds, all counts go down together, so that what is frequent stays (Misra and Gries, 1982).
+A log may have thousands of such lines in a few formats. Each line is masked and counted. At the
+limit, all counts are decremented, so that frequent formats remain (Misra and Gries, 1982).
 """
 
 import re
@@ -15,51 +15,51 @@ __all__ = ["OF_LEVEL", "OF_WRONG_LEVEL", "UnreadForms"]
 
 MOST_FORMS = 64
 MOST_EXAMPLE = 100
-"""Characters that are shown of one."""
+"""Maximum length of the example line that is shown."""
 WORTH_TELLING = 3
-"""Lines of one form: one or two are a greeting."""
+"""Minimum count at which lines without a level are reported. One or two may be a startup banner."""
 IN_LOG = "in its [[log]]: "
 OF_LEVEL = rf"{IN_LOG}level = 'sev\W+(\w+)', a pattern whose group is the word for the level"
-"""It fits texts, fields, and fields that somebody wrapped once more."""
+"""Suggested level setting. Its pattern matches plain text, fields and escaped fields."""
 OF_WRONG_LEVEL = f"{IN_LOG}level = '{{}}' finds no word for a level there; fit it to such a line"
 AT_SENDER = "at its sender: give each record a severity; in a Collector, by severity_parser"
 _VALUE = re.compile(r"""(?<=":)\s*(?:"(?:[^"\\]++|\\.)*+"?|[^\s"{}\[\],]++)""")
 
 
 class _Form(NamedTuple):
-    """A kind of line that was not understood."""
+    """A log line format that was not fully understood."""
 
     setting: str
-    """What would read it; empty where it was read, without a level."""
+    """The setting that would parse it, or empty if it was parsed but had no level."""
     masked: str
 
 
 class UnreadForms:
-    """Those of one log, or of all that one door brings."""
+    """Counts the line formats that were not understood, for one log or ingest endpoint."""
 
     def __init__(self, of_level: str = OF_LEVEL) -> None:
-        """``of_level`` says what would tell the level."""
+        """Create a tracker. ``of_level`` is the advice to give for lines without a level."""
         self._of_level = of_level
         self._counts: Counter[_Form] = Counter()
         self._seen = Counter[bool]()
-        """Lines by whether they were left out."""
+        """Line counts, keyed by whether the lines were dropped."""
 
     def left_out(self, line: bytes) -> None:
-        """A line that is not of the log's format."""
+        """Count a line that was dropped because it does not match the log's format."""
         form = "journald" if b'"MESSAGE"' in line else "plain"
         self._add(_Form(f'{IN_LOG}format = "{form}"', _shown(line)))
 
     def unclear(self, text: str, line: bytes = b"") -> None:
-        """A line that was read, and said nothing of how bad it is: its ``text``, and all of it where that is known.
+        """Count a line without a level, given its message ``text`` and optionally the raw ``line``.
 
-        Of an object its fields are shown, as one of them may be the level.
+        For a JSON object the field names are shown, because one of them may hold the level.
         """
         is_object = line.lstrip()[:2] == b'{"' and not any(it in line for it in _WRAPPED)
         self._add(_Form("", (_fields(line) if is_object else mask(text))[:MOST_EXAMPLE]))
 
     def worst(self) -> tuple[str, str]:
-        """The most frequent form in a few words, and the setting that would read it; empty for none."""
-        # What was left out is lost; without a level a line still counts.
+        """Return a description of the most frequent format and the fix, or two empty strings."""
+        # Dropped lines take priority, because lines without a level are still used.
         found = max(self._counts.items(), key=lambda it: (bool(it[0].setting), it[1]), default=None)
         if found is None or (found[1] < WORTH_TELLING and not found[0].setting):
             return "", ""
@@ -79,7 +79,7 @@ class UnreadForms:
 
 
 _WRAPPED = (b'"stream"', b'"MESSAGE"')
-"""Docker's objects, and journald's, hold whatever was printed."""
+"""Keys of Docker's and journald's envelopes, whose fields are not the logger's own."""
 
 
 def _fields(line: bytes) -> str:

@@ -1,7 +1,7 @@
-"""Whose each line of a log is that several may write (pure).
+"""Attribution of the lines in a shared log to the services that wrote them. No I/O.
 
-Syslog, Compose and their like put a name before each line. Once that has been the name of a service whose
-log this is, a line under a name that is nobody's here is somebody else's: of cron, or of another service.
+Syslog, Compose and similar tools prefix each line with a name. Once a known service's name has
+appeared, lines with an unknown instance name are treated as another program's, such as cron's.
 """
 
 from collections.abc import Sequence
@@ -12,14 +12,14 @@ __all__ = ["Writers"]
 
 MOST_REMEMBERED = 256
 _ENDS_OF_RUNS = frozenset("]0123456789")
-"""``cron[8]``, ``payments-1``."""
+"""Last characters of instance names such as ``cron[8]`` and ``payments-1``."""
 
 
 class Writers:
-    """The services that write one log."""
+    """Determines which service wrote each line of one shared log."""
 
     def __init__(self, services: Sequence[str]) -> None:
-        """The first of them is who writes what comes without a name."""
+        """Create a resolver for ``services``. Lines without a name belong to the first one."""
         self._first = services[0]
         self._names = ServiceNames(services)
         self._services = services
@@ -28,13 +28,14 @@ class Writers:
         self._known: dict[str, str] = {}
 
     def of(self, name: str, *, goes_on: bool) -> str:
-        """Whose a line is that comes under ``name``; empty for a stranger's.
+        """Return the service that wrote a line with the prefix ``name``, or "" for another program.
 
-        One that ``goes_on`` with the line before it is of the same.
+        A continuation line (``goes_on``) without a name belongs to the previous line's writer.
         """
         if name:
             program = name.partition("[")[0]
-            # Runs are numbered; a word alone may be what a service calls one of its own loggers.
+            # Instance names are numbered. A plain word may be one of the service's own logger
+            # names.
             is_stranger = self._are_named and name[-1] in _ENDS_OF_RUNS
             self._last = self._named(program) or ("" if is_stranger else self._first)
         elif not goes_on:
@@ -44,7 +45,7 @@ class Writers:
     def _named(self, name: str) -> str:
         known = self._known.get(name)
         if known is None:
-            # ``orders-worker`` in the log of ``orders`` is part of it.
+            # ``orders-worker`` in the log of ``orders`` belongs to ``orders``.
             begun = next((it for it in self._services if name.startswith(it)), "")
             known = self._names.match_place(name) or begun
             if len(self._known) < MOST_REMEMBERED:

@@ -1,1 +1,1 @@
-"""The doors through which real systems send their telemetry: each protocol to records and back."""
+"""Adapters that convert between external telemetry protocols and internal records."""

@@ -1,9 +1,8 @@
-"""Alertmanager's webhook, and Grafana's: groups of alerts to records (pure).
+"""Parser for Alertmanager and Grafana webhook messages. No I/O.
 
-As Alertmanager's documentation of ``webhook_config`` gives it, version 4 of the message; Grafana
-sends the same form and calls it version 1 ("Configure the webhook notifier for Alerting"). What a
-page says in words (annotations) is written by whoever wrote the rule and is not taken: only which
-service, which rule, and whether it fires.
+It follows version 4 of Alertmanager's ``webhook_config`` message. Grafana sends the same format as
+version 1 ("Configure the webhook notifier for Alerting"). Annotations are free text and are
+ignored; only the service, the rule and the firing state are kept.
 """
 
 import re
@@ -24,7 +23,7 @@ from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
 
 SERVICE_LABELS = ("service", "job", "app")
-"""Which label names the service where no manifest is known: the first of these that there is."""
+"""Labels that name the service when there is no manifest. The first one present is used."""
 MORE_LABELS = (
     *("service_name", "app_kubernetes_io_name", "exported_service", "exported_job", "exported_app"),
     *("destination_service_name", "destination_service", "destination_workload"),
@@ -37,28 +36,33 @@ MORE_LABELS = (
     *("envoy_cluster_name", "upstream", "backend", "host", "hostname", "server_name", "url"),
     *("addr", "datname", "database", "exported_instance", "target", "instance"),
 )
-"""Which labels name it too. ``service`` is often who was scraped (kube-state-metrics, an exporter,
-a prober), and not who is ill; so the first label counts whose value the manifest knows."""
+"""Further labels that may name the service. The first whose value is in the manifest is used.
+
+``service`` often names the scrape target (kube-state-metrics, an exporter, a prober), not the
+failing service.
+"""
 OWN_HOSTS = frozenset({"host", "hostname", "servername"})
-"""Labels for the name of a machine or site of one's own; what is probed or called may be anybody's."""
+"""Labels that name one of the user's own hosts, unlike probe or call targets, which may be external."""
 URGENCY_LABELS = ("severity", "level")
 NO_TROUBLE = frozenset({"debug", "info"})
 UNJUDGED = {
     "DatasourceNoData": "finds no data",
     "DatasourceError": "cannot be evaluated",
 }
-"""What Grafana calls the alerts that it makes up where a rule cannot be judged. They tell of its source, not of
-the service that the rule is about."""
+"""Alerts that Grafana generates when it cannot evaluate a rule.
+
+They concern the rule's data source, not the service that the rule monitors.
+"""
 VERSIONS = frozenset({"4", "1"})
-"""Of the message: Alertmanager's, Grafana's."""
+"""Supported message versions: Alertmanager's and Grafana's."""
 MAX_VALUES = 100_000
-"""Of one message: 4,000 alerts of Kubernetes' usual rules, with labels, annotations and addresses."""
+"""Maximum number of JSON values per message: enough for 4,000 typical Kubernetes alerts."""
 MOST_NAMING = 16
-"""Labels of an alert that are looked at for its service, the surest first."""
+"""Maximum number of labels per alert that are checked for a service name."""
 MOST_SHOWN = 6
-"""Labels that a complaint quotes."""
+"""Maximum number of labels quoted in a rejection message."""
 MOST_CHARACTERS = 60
-"""Of each of them."""
+"""Maximum length of each quoted label value."""
 _SIGNS = re.compile(r"[^a-z0-9]")
 
 FORM = "the webhook of Alertmanager, or of Grafana's unified alerting"
@@ -68,7 +72,7 @@ class _Alert(msgspec.Struct):
     status: str
     startsAt: datetime | None = None  # noqa: N815 - as it stands on the wire
     labels: dict[str, str | float | bool | None] = {}
-    """Texts in all that Alertmanager sends; what goes between may write numbers."""
+    """Alertmanager always sends strings, but intermediaries may send numbers."""
     fingerprint: str | None = None
     endsAt: datetime | None = None  # noqa: N815 - as it stands on the wire
 
@@ -80,14 +84,14 @@ class _Message(msgspec.Struct):
 
 
 def read(body: bytes, names: ServiceNames | None = None) -> Batch:
-    """The alerts of one webhook message, each as it is now.
+    """Parse one webhook message into alerts with their current state.
 
-    With the ``names`` of a manifest an alert is about the service that one of its labels means; one
-    that means none is rejected, and the reason says which names it has and which there are.
+    With ``names``, each alert is assigned to the service that one of its labels matches. An alert
+    without a match is rejected, with a reason that lists its labels and the known services.
 
     Raises:
-        TooMuch: it holds more than ``MAX_VALUES``.
-        Malformed: ``body`` is no message of a known version.
+        TooMuch: The message has more than ``MAX_VALUES`` values.
+        Malformed: ``body`` is not a message of a supported version.
     """
     try:
         message = bounded_json.read(body, _Message, MAX_VALUES)
@@ -138,10 +142,9 @@ def _from_elsewhere(
 
 
 def _tells_of_no_trouble(labels: Mapping[str, str]) -> bool:
-    """Whether its own rule says that nobody has to do anything.
+    """Check whether the alert's severity means that no action is needed.
 
-    ``none`` have those that only show that alerts come (Watchdog), or that hold others back (InfoInhibitor);
-    what is called information is for whoever looks into something else.
+    Watchdog and InfoInhibitor alerts have the severity ``none``. Info and debug alerts only provide context.
     """
     urgency = next((labels[key] for key in URGENCY_LABELS if labels.get(key)), "")
     return urgency.lower() == "none" or LEVEL_WORDS.get(urgency.lower()) in NO_TROUBLE
@@ -161,14 +164,14 @@ def _service(labels: Mapping[str, str], names: ServiceNames | None) -> tuple[str
 
 
 def _naming(labels: Mapping[str, str]) -> dict[str, str]:
-    """Those of ``labels`` that may name a service, the surest first, however they are spelled."""
+    """Return the labels that may name a service, in any spelling, most reliable first."""
     spelled = {_plain(label): label for label, value in labels.items() if value}
     found = [spelled[label] for label in _NAMING if label in spelled]
     return {label: labels[label] for label in found[:MOST_NAMING]}
 
 
 def _plain(label: str) -> str:
-    """``ServiceName`` and ``service.name`` are ``service_name``."""
+    """Normalize a label so that ``ServiceName``, ``service.name`` and ``service_name`` are equal."""
     return _SIGNS.sub("", label.lower())
 
 
@@ -183,7 +186,7 @@ def _alert(found: _Alert, labels: Mapping[str, str], service: str) -> Alert | No
         return None
     firing = found.status == "firing"
     ended = found.endsAt if found.endsAt is not None and found.endsAt.tzinfo is not None else None
-    # An end before the beginning is Go's way to write that there is none.
+    # Go encodes a missing end time as the zero time, which precedes the start.
     is_over = not firing and ended is not None and ended >= began
     at = ended if is_over and ended is not None else began
     fingerprint = (found.fingerprint or "")[:MAX_NAME] or _fingerprint(labels)
@@ -191,7 +194,7 @@ def _alert(found: _Alert, labels: Mapping[str, str], service: str) -> Alert | No
 
 
 def _fingerprint(labels: Mapping[str, str]) -> str:
-    """What tells an alert apart whose sender has no fingerprint for it: all of its labels."""
+    """Return a hash of all labels, for alerts that arrive without a fingerprint."""
     return blake2b(msgspec.json.encode(sorted(labels.items())), digest_size=8).hexdigest()
 
 

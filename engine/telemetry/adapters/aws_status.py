@@ -1,4 +1,4 @@
-"""The fleet's status as AWS tells it: which run of each service is there, and what went live."""
+"""Polling of AWS for each service's current process instance and release."""
 
 import asyncio
 import random
@@ -18,18 +18,19 @@ from engine.telemetry.samples import Missed, Observation, StatusSeen
 from engine.telemetry.source_register import SourceRegister
 
 POLL_S = 1.8
-"""A status older than four seconds is stale (``engine.telemetry.sliding_window``): one look may be lost.
+"""Polling interval. A status is stale after four seconds, so one poll may be lost.
 
-Eleven processes ask six times a second then, of the twenty that an account has.
+See ``engine.telemetry.sliding_window``. Eleven processes then make six requests per second, of the
+account's limit of twenty.
 """
 ANSWERS_WITHIN_S = 3
-"""What AWS tells later is of no use any more: another question is."""
+"""Request timeout. A later response would be stale, so a new request is more useful."""
 
 log = structlog.get_logger()
 
 
 class AwsStatus:
-    """Asks for all services on AWS once a period, and tells ``see`` (a shell)."""
+    """Polls the status of all services on AWS and passes it to ``see``."""
 
     def __init__(
         self,
@@ -51,7 +52,7 @@ class AwsStatus:
         self._refused: dict[str, str] = {}
 
     async def run(self) -> None:
-        """Ask until cancelled."""
+        """Poll until cancelled."""
         while True:
             now_s = self._clock.monotonic_ns() / 1e9
             if self.circuit.may_ask(now_s):
@@ -59,7 +60,7 @@ class AwsStatus:
             await asyncio.sleep(max(POLL_S, self.circuit.wait_s(now_s)))
 
     async def ask(self) -> None:
-        """One look at all services; what AWS refuses to tell leaves the others as they are."""
+        """Poll all services once. An error for one service does not affect the others."""
         fleet = await aside(self._runs.fleet, self._bindings)
         self._tell_refused(fleet)
         now_ms = self._clock.unix_ms()
@@ -75,7 +76,7 @@ class AwsStatus:
         self._see(StatusSeen(now_ms, FleetStatus(tuple(found))))
 
     def _tell_refused(self, fleet: Fleet) -> None:
-        """Say once of each service that AWS does not tell of it, and why."""
+        """Log a warning, once, for each service whose status AWS refuses to return."""
         refused = {name: f"{code_of(error)}: {error}" for name, error in fleet.refused.items()}
         for name in refused.keys() - self._refused.keys():
             log.warning("state_unreadable", service=name, why=refused[name])

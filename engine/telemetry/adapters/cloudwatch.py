@@ -1,7 +1,7 @@
-"""What CloudWatch says, to records: metric data, alarms as SNS hands them to SQS, log events (pure).
+"""Parsers for CloudWatch metric data, alarms (through SNS and SQS) and log events. No I/O.
 
-Sources: CloudWatch API reference ``GetMetricData``; "Amazon SNS message and JSON formats"; the alarm
-notification as CloudWatch publishes it; CloudWatch Logs API reference ``FilterLogEvents``.
+Sources: CloudWatch API reference ``GetMetricData``; "Amazon SNS message and JSON formats"; the
+alarm notification as CloudWatch publishes it; CloudWatch Logs API reference ``FilterLogEvents``.
 """
 
 import math
@@ -19,18 +19,18 @@ from engine.telemetry.logs import mask
 from engine.telemetry.records import MAX_NAME, Alert, Batch, LogRecord, Point
 
 MAX_QUERIES = 500
-"""Of one GetMetricData request (service quota)."""
+"""Maximum number of queries per GetMetricData request (service quota)."""
 MAX_ALARM_BYTES, MAX_ALARM_VALUES = 1 << 20, 20_000
-"""Of a message on the queue: SQS takes no larger one, and an alarm on a hundred metrics has 5,000 values."""
+"""Limits per queue message. SQS allows no larger one; an alarm on 100 metrics has 5,000 values."""
 MAX_DEPTH = 10
-"""Of what an alarm says of its metrics."""
+"""Maximum nesting depth searched in an alarm's metric definitions."""
 ALARM_STATES = frozenset({"ALARM", "OK", "INSUFFICIENT_DATA"})
 NO_DATA = "INSUFFICIENT_DATA"
-"""A state of its own: whether what was wrong still is, nobody knows. Only OK says that it is over."""
+"""State of an alarm without data. It does not resolve the alarm; only OK does."""
 
 
 def queries(metrics: Sequence[Metric], period_s: int) -> list[dict[str, Any]]:
-    """The ``MetricDataQueries`` for ``metrics``; query ``m3`` is the fourth of them."""
+    """Return the ``MetricDataQueries`` for ``metrics``. Query ``m3`` is the metric at index 3."""
     return [
         {
             "Id": f"m{place}",
@@ -52,7 +52,7 @@ def queries(metrics: Sequence[Metric], period_s: int) -> list[dict[str, Any]]:
 
 
 def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[Metric]) -> Batch:
-    """The points of ``MetricDataResults``, by time."""
+    """Convert ``MetricDataResults`` to points, sorted by time."""
     points: list[Point] = []
     rejected, why = 0, ""
     for result in results:
@@ -70,21 +70,21 @@ def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[Metric]) -
 
 
 class ToldValues:
-    """Values that CloudWatch has told already, so that of a second answer only the news is used.
+    """Remembers the values received from CloudWatch, to remove duplicates from later responses.
 
-    It takes minutes until a period's value is there, and may correct one meanwhile.
+    A period's value takes minutes to appear and may be corrected afterwards.
     """
 
     def __init__(self) -> None:
         self._told: dict[tuple[int, str, datetime], float] = {}
-        """By part of the question, query and time."""
+        """Values by request part, query ID and timestamp."""
 
     def forget_before(self, at: datetime) -> None:
-        """Forget what is not asked for again."""
+        """Drop the values before ``at``, which will not be requested again."""
         self._told = {key: value for key, value in self._told.items() if key[2] >= at}
 
     def news_in(self, results: Iterable[Mapping[str, Any]], part: int) -> list[dict[str, Any]]:
-        """``MetricDataResults`` with those values alone that are new or corrected."""
+        """Return ``MetricDataResults`` with only the new or corrected values."""
         found: list[dict[str, Any]] = []
         for result in results:
             query = str(result.get("Id", ""))
@@ -96,7 +96,7 @@ class ToldValues:
         return found
 
 
-# --- alarms -----------------------------------------------------------------------------------
+# --- Alarms ---------------------------------------------------------------------------------------
 
 
 class _State(msgspec.Struct, frozen=True):
@@ -105,7 +105,7 @@ class _State(msgspec.Struct, frozen=True):
 
 
 class _Changed(msgspec.Struct, frozen=True):
-    """What EventBridge says of an alarm ("Alarm events and EventBridge")."""
+    """An EventBridge alarm state change ("Alarm events and EventBridge")."""
 
     alarmName: str  # noqa: N815 - as it stands on the wire
     state: _State
@@ -113,28 +113,28 @@ class _Changed(msgspec.Struct, frozen=True):
 
 
 class _Alarm(msgspec.Struct, frozen=True):
-    """What CloudWatch tells a topic of an alarm."""
+    """An alarm notification that CloudWatch publishes to an SNS topic."""
 
     AlarmName: str
     NewStateValue: str
     StateChangeTime: str
     Trigger: object = None
     Service: str = ""
-    """Of an alarm of another system (``infra.functions.alarm_formats``): whom it is about."""
+    """The affected service, for alarms from other systems (``infra.functions.alarm_formats``)."""
     Fingerprint: str = ""
-    """Of such an alarm: the same for all messages about it."""
+    """Stable identifier of an alarm from another system."""
 
 
 def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> Alert | None:
-    """The alarm in the body of one SQS message; None where it tells of no service of ours.
+    """Parse an SQS message as an alert. Return None if it names no service or has no data.
 
-    The message comes from SNS, with its envelope or without ("Amazon SNS raw message delivery"), or
-    from a rule of EventBridge. ``services`` names the service of an alarm by the alarm's name; where
-    it does not, the value of the metrics' ``dimension`` does. One without data tells nothing
-    (``is_without_data``). The reason that CloudWatch gives in words is not taken.
+    The message comes from SNS, with or without its envelope ("Amazon SNS raw message delivery"), or
+    from an EventBridge rule. The service is looked up in ``services`` by alarm name, or else taken
+    from the metrics' ``dimension``. CloudWatch's free-text reason is ignored. See also
+    ``is_without_data``.
 
     Raises:
-        Malformed: the body is no alarm notification.
+        Malformed: The body is not an alarm notification.
     """
     try:
         alarm = _opened(body)
@@ -154,12 +154,12 @@ def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> Alert | 
 
 
 def is_without_data(body: str) -> bool:
-    """Whether an alarm that ``alarm_in`` takes went to the state in which it has no data."""
+    """Check whether a message that ``alarm_in`` accepts has the state INSUFFICIENT_DATA."""
     return _opened(body).NewStateValue == NO_DATA
 
 
 def name_in(body: str) -> str:
-    """What the alarm is called in a message that ``alarm_in`` takes."""
+    """Return the alarm name from a message that ``alarm_in`` accepts."""
     return _opened(body).AlarmName[:MAX_NAME]
 
 
@@ -180,7 +180,7 @@ def _object(text: str) -> dict[str, object]:
 
 
 def _named_by(metrics: object, dimension: str) -> str:
-    """The service in the ``dimension`` of an alarm's metrics; empty where they name several."""
+    """Return the value of ``dimension`` in an alarm's metrics, or "" unless there is exactly one."""
     named = {
         value for name, value in _dimensions(metrics, MAX_DEPTH) if name == dimension and value
     }
@@ -188,10 +188,10 @@ def _named_by(metrics: object, dimension: str) -> str:
 
 
 def _dimensions(found: object, depth: int) -> Iterator[tuple[str, str]]:
-    """Names and values of all dimensions in an alarm, however deep.
+    """Yield the name and value of every dimension in an alarm, down to ``depth`` levels.
 
-    An alarm on one metric has them itself, one on an expression has them in each of its metrics
-    (API reference, ``MetricAlarm``); some senders write the fields' names with capitals.
+    A single-metric alarm has dimensions at the top level, and an expression alarm has them in each
+    metric (API reference, ``MetricAlarm``). Some senders capitalize the field names.
     """
     if isinstance(found, list | tuple) and depth:
         for item in found:
@@ -213,7 +213,7 @@ def _dimensions(found: object, depth: int) -> Iterator[tuple[str, str]]:
 def alerts_in(
     alarms: Iterable[Mapping[str, Any]], services: Mapping[str, str], dimension: str
 ) -> Batch:
-    """The states of alarms about services of ours that fire or are over, as DescribeAlarms has them."""
+    """Convert DescribeAlarms results to firing or resolved alerts, skipping alarms without a service."""
     found: list[Alert] = []
     for alarm in alarms:
         name = str(alarm.get("AlarmName", ""))
@@ -226,11 +226,11 @@ def alerts_in(
     return Batch(tuple(sorted(found, key=lambda alert: alert.t)))
 
 
-# --- logs -------------------------------------------------------------------------------------
+# --- Logs -----------------------------------------------------------------------------------------
 
 
 def lines_in(events: Iterable[Mapping[str, Any]], group: LogGroup) -> Batch:
-    """The records in the events of one group, by time."""
+    """Convert one log group's events to log records, sorted by time."""
     records: list[LogRecord] = []
     rejected, why = 0, ""
     for event in events:

@@ -1,4 +1,4 @@
-"""What to ask CloudWatch for (values)."""
+"""Settings of the CloudWatch source."""
 
 import msgspec
 
@@ -7,15 +7,15 @@ from engine.telemetry.records import Kind
 
 
 class Metric(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One metric to ask for."""
+    """One CloudWatch metric to query."""
 
     service: str
-    """Whose it is, here."""
+    """The service that the metric belongs to."""
     name: str
-    """What it is called here."""
+    """The metric's name in Incident Commander."""
     namespace: str
     metric: str
-    """What CloudWatch calls it."""
+    """The metric's name in CloudWatch."""
     dimensions: dict[str, str] = {}
     stat: str = "Average"
     kind: Kind = Kind.GAUGE
@@ -30,22 +30,22 @@ class LogGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What to ask for."""
+    """The metrics, log groups and alarms to read from CloudWatch."""
 
     metric: tuple[Metric, ...] = ()
     log: tuple[LogGroup, ...] = ()
     period_s: int = 60
     poll_s: float = 10.0
-    """Between two questions for metrics and logs."""
+    """Polling interval for metrics and logs."""
     alarm_queue: str = ""
-    """URL of the SQS queue to which an SNS topic sends the alarms; empty for none.
+    """URL of the SQS queue that receives alarms from an SNS topic, or empty for none.
 
-    ``{process}`` in it stands for the agent's name, or ``engine``: a message goes to one reader only,
-    and every agent has to see for itself.
+    ``{process}`` is replaced by the agent's name or ``engine``. Each process needs its own queue,
+    because SQS delivers a message to only one reader.
     """
     states_s: float = 30.0
-    """Between two looks at all alarms' states: what a queue lost, or said before a restart."""
+    """Polling interval for all alarm states, to recover alarms that were lost or preceded a restart."""
     alarm_services: dict[str, str] = {}
-    """Which service an alarm is about, by the alarm's name."""
+    """Maps alarm names to services."""
     alarm_dimension: str = "ServiceName"
-    """Otherwise the dimension that names it."""
+    """The dimension that names the service of an alarm that is not in ``alarm_services``."""

@@ -1,8 +1,8 @@
-"""Asks CloudWatch for metrics and logs, and takes alarms from a queue (a shell around a core).
+"""Polling of CloudWatch for metrics and logs, and of an SQS queue for alarms.
 
-Alarms are taken off the queue only when the intake has them: a crash in between brings them again,
-and an alert that comes twice says the same thing. Metrics and logs are asked for again as far back
-as CloudWatch delivers late, and only what is new in the answer is used.
+An alarm is deleted from the queue only after the intake has accepted it. A crash in between causes
+a harmless duplicate. Metrics and logs are requested again for as long as CloudWatch may deliver
+them late, and duplicates are removed.
 """
 
 import asyncio
@@ -36,24 +36,26 @@ from engine.telemetry.records import Alert, Batch
 from engine.telemetry.source_register import SourceRegister
 
 LATE_METRICS_S = 900.0
-"""CloudWatch's metrics may take ten minutes until they are there, and settled."""
+"""How far back metrics are requested again. CloudWatch values may take ten minutes to settle."""
 MAX_PAGES = 20
-"""Pages of one answer; what lies beyond is asked for next time."""
+"""Maximum number of pages per poll. The rest is fetched in the next poll."""
 ALARM_ROWS = ("MetricAlarms", "CompositeAlarms")
-"""What DescribeAlarms is asked for; without being asked it tells of the first alone."""
+"""Alarm types requested from DescribeAlarms. By default it returns only metric alarms."""
 MAX_ALARMS = 100
-"""Of one page of it (API reference)."""
+"""Maximum number of alarms per DescribeAlarms page (API reference)."""
 LONG_POLL_S = 5
 TAKEN_S = 10
-"""After so long the queue hands out again what nobody has taken off it: its reader ended, or gave up waiting, with
-the alarm on its way. An agent that does not see an alarm speaks against mending what it is about."""
+"""SQS visibility timeout, after which an alarm is redelivered if its reader exited or timed out.
+
+It is short because an agent that has not seen an alarm votes against the remediation.
+"""
 MAX_MESSAGES = 10
 
 log = structlog.get_logger()
 
 
 class CloudWatch:
-    """One account's telemetry on its way into ``intake``."""
+    """Feeds one AWS account's CloudWatch telemetry into ``intake``."""
 
     def __init__(
         self,
@@ -65,13 +67,13 @@ class CloudWatch:
         process: str,
         register: SourceRegister | None = None,
     ) -> None:
-        """``process`` names the queue of its own that this reader takes alarms from."""
+        """Create the source. ``process`` replaces ``{process}`` in the alarm queue's URL."""
         self._register = register or SourceRegister()
         self.circuits = {name: Circuit() for name in ("metrics", "logs", "alarms", "states")}
         self.malformed = 0
-        """Messages on the queue that were no alarms; they are taken off, or they come for ever."""
+        """Number of queue messages that were not alarms. They are deleted to stop redelivery."""
         self.unmeant = 0
-        """Alarms on the queue that name no service."""
+        """Number of queued alarms that named no service."""
         self._settings = settings
         self._queue = settings.alarm_queue.replace("{process}", process)
         self._client = client
@@ -82,10 +84,10 @@ class CloudWatch:
         self._told = ToldValues()
         self._readings = [(group, LogReading(group.group)) for group in settings.log]
         self._states_page: dict[str, str] = {}
-        """Where the next look at the alarms' states goes on."""
+        """Pagination token at which the next poll of alarm states continues."""
 
     async def run(self) -> None:
-        """Ask and listen until cancelled."""
+        """Poll all configured sources until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             if self._settings.metric:
                 tasks.create_task(self._again("metrics", "cloudwatch", self.metrics))
@@ -103,7 +105,7 @@ class CloudWatch:
         ask: Callable[[Client], Awaitable[None]],
         pause_s: float | None = None,
     ) -> None:
-        """Ask again and again, as often as the circuit allows."""
+        """Call ``ask`` repeatedly, as often as the circuit breaker allows."""
         circuit = self.circuits[what]
         client = await aside(self._client, service)
         pause_s = self._settings.poll_s if pause_s is None else pause_s
@@ -124,7 +126,7 @@ class CloudWatch:
             await asyncio.sleep(pause_s)
 
     async def metrics(self, client: Client) -> None:
-        """Ask for all metrics once a period is over, and for late ones again."""
+        """Fetch all metrics after each completed period, including earlier values that arrived late."""
         period = self._settings.period_s
         end = self._clock.unix_ms() / 1_000 // period * period
         if self._metrics_to_s >= end:
@@ -158,7 +160,7 @@ class CloudWatch:
         return found
 
     async def logs(self, client: Client) -> None:
-        """Read on in all groups; one that cannot be read keeps nobody from the others."""
+        """Read new events from all log groups. An error in one group does not block the others."""
         failure: Exception | None = None
         for group, reading in self._readings:
             try:
@@ -179,10 +181,10 @@ class CloudWatch:
                 return
 
     async def states(self, client: Client) -> None:
-        """Look at the states of all alarms; of very many at the next ones."""
+        """Poll the states of all alarms. With very many alarms, continue from the previous poll."""
         settings = self._settings
         for _ in range(MAX_PAGES):
-            # A page that is refused is begun with anew: the service may have forgotten where it was.
+            # If this request fails, restart from the first page: the token may have expired.
             begin, self._states_page = self._states_page, {}
             page = await aside(
                 client.describe_alarms,
@@ -198,7 +200,7 @@ class CloudWatch:
                 return
 
     async def alarms(self, client: Client) -> None:
-        """Take the next alarms off the queue; waits for some."""
+        """Receive the next alarms from the queue by long polling, then delete them."""
         queue = self._queue
         found = await aside(
             client.receive_message,
@@ -238,8 +240,8 @@ class CloudWatch:
         return alert
 
     async def _offer(self, batch: Batch) -> None:
-        """Hand ``batch`` over; waits while too much is waiting already."""
-        # The intake is a value without an event loop, and a tenth of a second is no hurry here.
+        """Pass ``batch`` to the intake, waiting while the intake is full."""
+        # The intake has no event loop to signal with, and a delay of 0.1 s is acceptable here.
         while not self._intake.offer(batch):  # noqa: ASYNC110
             await asyncio.sleep(0.1)
 

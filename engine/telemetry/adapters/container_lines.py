@@ -1,27 +1,27 @@
-"""Long lines of containers, which Kubernetes' runtimes cut into parts, put together again (pure).
+"""Reassembly of long log lines that Kubernetes container runtimes split into parts. No I/O.
 
-CRI logging: ``TIME STREAM TAG CONTENT``, where the tag is ``P`` for a part that goes on and ``F`` for the
-last one.
+The CRI log format is ``TIME STREAM TAG CONTENT``. The tag is ``P`` for a partial line and ``F`` for
+the final part.
 """
 
 import re
 
 MAX_WHOLE_BYTES = 65_536
-"""Of one line; what is longer loses its end."""
+"""Maximum length of a reassembled line. Longer lines are truncated."""
 _LINE = re.compile(
     rb"(?P<head>\S+ (?P<stream>stdout|stderr) )(?P<tag>[PF]) (?P<content>.*)\Z", re.DOTALL
 )
 
 
 class ContainerLines:
-    """Joins the parts of one container's lines; others pass as they are."""
+    """Reassembles one container's split log lines. Other lines pass through unchanged."""
 
     def __init__(self) -> None:
         self._begun: dict[bytes, bytes] = {}
-        """By stream, the line that its next part goes on."""
+        """The incomplete line of each stream."""
 
     def whole(self, lines: list[bytes]) -> list[bytes]:
-        """The lines that are complete now."""
+        """Consume ``lines`` and return the lines that are now complete."""
         if not self._begun and not any(b" P " in line[:64] for line in lines):
             return lines
         found = []

@@ -1,7 +1,6 @@
-"""Health questions to services of one's own: the URLs that the settings name, asked in turn (a shell).
+"""Health checks of the URLs in the settings, run by the agents in rotation.
 
-Only an answer that was good before can get worse: a URL that never answered well is a mistake in the
-settings, and opens no incident.
+A URL that has never been healthy is treated as a configuration error and opens no incident.
 """
 
 import asyncio
@@ -36,9 +35,9 @@ from engine.url_passwords import mask_url_passwords
 __all__ = ["TCP", "HealthQuestions", "accepts"]
 
 UNTIL_TOLD = 5
-"""Questions answered badly on end, from the first on, before the settings are suspected: services take time to start."""
+"""Number of initial failed checks before a warning is logged. Services take time to start."""
 SERVER_FAILS = 500
-"""A page of a lower status says that the address is wrong, or wants a password, and not that anything is ill."""
+"""A lower error status indicates a wrong URL or missing credentials, not an unhealthy service."""
 
 NEVER = {
     HealthAnswer.UNWELL: "its status is 400 or more; is the path right?",
@@ -50,7 +49,7 @@ log = structlog.get_logger()
 
 
 class HealthQuestions:
-    """The questions, and what is made of their answers; tells ``see``."""
+    """Runs the services' health checks and passes the results to ``see``."""
 
     def __init__(
         self,
@@ -62,9 +61,10 @@ class HealthQuestions:
         hosts: Mapping[str, str] | None = None,
         before: AnsweredBefore | None = None,
     ) -> None:
-        """Ask the ``urls``, by service, as those ``hosts``; one who runs alone begins after ``phase_ms``.
+        """Create checks for the ``urls`` of the services, with the Host headers in ``hosts``.
 
-        What was answered well ``before`` this process began can be ill from the first answer on.
+        ``run`` waits ``phase_ms`` before the first check. URLs in ``before`` were healthy before
+        this process started, so their failures count immediately.
         """
         register = register or SourceRegister()
         self._sources = {service: register.add(f"health of {service}") for service in urls}
@@ -77,19 +77,19 @@ class HealthQuestions:
         self._never_well: dict[str, int] = {}
 
     def questions(self) -> list[Question]:
-        """Each URL, for whoever asks in turn."""
+        """Return one check per URL, for the rotation scheduler."""
         return [
             Question(url, {service}, partial(self._hear, service), self._hosts.get(service, ""))
             for service, url in self._urls.items()
         ]
 
     async def run(self) -> None:
-        """Ask as the only one, until cancelled."""
+        """Run all checks without sharing them with other agents, until cancelled."""
         await asyncio.sleep(self._phase_ms / 1_000)
         await InTurn(self.questions(), Place(), self._clock).run()
 
     async def ask_all(self, session: aiohttp.ClientSession) -> None:
-        """Ask every URL, all at once."""
+        """Check every URL once, concurrently."""
         async with asyncio.TaskGroup() as tasks:
             for service, url in self._urls.items():
                 tasks.create_task(self._ask(session, service, url))

@@ -1,4 +1,4 @@
-"""The GET request that probes, health checks and discovery share, and the reasons why it fails."""
+"""The GET request shared by probes, health checks and discovery, and its failure reasons."""
 
 import errno
 from collections.abc import Mapping
@@ -14,7 +14,10 @@ from engine.telemetry.adapters.health_tls import SYSTEM, Trust, context_for, tls
 from engine.telemetry.redirects import Target
 
 MAX_HEADER_BYTES = 256 << 10
-"""Of one header line. Chrome accepts that much in total; a Content-Security-Policy can exceed aiohttp's 8 kB."""
+"""Maximum size of one header line.
+
+Chrome accepts this much in total, and a Content-Security-Policy can exceed aiohttp's default of 8 kB.
+"""
 MAX_HEADERS = 256
 REDIRECTS = frozenset(
     {
@@ -74,11 +77,11 @@ class RequestError(NamedTuple):
 
     reason: str
     has_responded: bool = False
-    """Whether a server sent something, which shows that it runs."""
+    """Whether the server sent anything, which shows that it is running."""
 
 
 def classify(error: Exception) -> RequestError:
-    """Return the reason for an exception from ``get``."""
+    """Return the failure reason for an exception raised by ``get``."""
     if isinstance(error, TimeoutError):
         return RequestError(probe_failures.TIMEOUT)
     if reason := tls_reason(error):

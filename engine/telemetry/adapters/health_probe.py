@@ -1,6 +1,6 @@
-"""Pages and ports of one's own, asked in turn with all other processes of the swarm (a shell).
+"""HTTP and TCP checks, which the processes of the swarm run in rotation.
 
-``engine.telemetry.turns`` says when, and how long an answer is worth waiting for.
+``engine.telemetry.turns`` defines the schedule and the timeouts.
 """
 
 import asyncio
@@ -41,41 +41,44 @@ __all__ = [
 
 LOOK_EVERY_S = 0.25
 WITHIN_S = 1.9
-"""A port that takes connections does so at once."""
+"""TCP connect timeout. A listening port accepts connections immediately."""
 GREETS_WITHIN_S = 0.2
 MOST_OF_GREETING = 512
-"""Bytes. MySQL, Redis and mail servers speak first; whoever has no connection left for us says that there."""
+"""Maximum size of a server greeting.
+
+MySQL, Redis and mail servers can send data first, and report there that they have no free connections.
+"""
 FULL = "connections-used-up"
 TCP = "tcp://"
 REDIRECTED = 400
-"""Everything below this status is a good answer."""
+"""HTTP statuses below this value count as healthy."""
 BODY_TIMEOUT_S = 1.0
-"""A health report arrives with its headers. A body that takes longer is a stream, and is not judged."""
+"""Timeout for reading a health check's body. A slower body is a stream and is not evaluated."""
 MAX_COOKIES = 32
 
 
 class Said(msgspec.Struct, frozen=True):
-    """An answer in its own words."""
+    """The detailed result of one health check or probe request."""
 
     answer: HealthAnswer
     why: str = ""
-    """What speaks against it."""
+    """The error message if the check failed."""
     status: int = 0
-    """Of a page; 0 where there was none."""
+    """The HTTP status, or 0 if there was no HTTP response."""
     reason: str = ""
-    """Why the request failed, as ``engine.telemetry.probe_failures`` names it."""
+    """The failure reason, as defined in ``engine.telemetry.probe_failures``."""
     redirected_to: str = ""
     """The last URL requested, without its query, if redirects were followed."""
     warning: str = ""
-    """Why a good answer proves less than it should, with the fix."""
+    """A warning, with its fix, if the successful check may not reflect the service's health."""
 
 
 Hear = Callable[[tuple[Heard, ...], Said], None]
-"""Is given what came of a question, and the newest answer in its own words."""
+"""Callback that receives a check's results and the details of the latest response."""
 
 
 class Question:
-    """One URL, and who wants to know what it answers."""
+    """A URL to check, with the callback that receives the results."""
 
     def __init__(
         self,
@@ -86,9 +89,10 @@ class Question:
         promise: str = "",
         trust: Trust = SYSTEM,
     ) -> None:
-        """``about`` names the services of which it tells; it is asked as ``host`` where that is no part of ``url``.
+        """Create a check of ``url`` that reports on the services in ``about``.
 
-        The page of users has the name of their ``promise``.
+        ``host`` overrides the Host header. ``promise`` is the probe's name if this is the probe of
+        the user-facing URL.
         """
         self.url = url
         self.host = host
@@ -99,7 +103,7 @@ class Question:
 
 
 class InTurn:
-    """Asks all ``questions`` of one process, address by address."""
+    """Runs all checks of one process, with a separate schedule for each host and port."""
 
     def __init__(
         self,
@@ -108,13 +112,13 @@ class InTurn:
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
     ) -> None:
-        """``in_question`` names the services that an open incident is about, and the promises that it may break."""
+        """Create the runner. ``in_question`` returns the services and probes in open incidents."""
         at: defaultdict[str, dict[str, list[Question]]] = defaultdict(dict)
         pages = {address_of(it.url): it.url for it in reversed(questions) if not _is_port(it.url)}
         for it in questions:
             address = address_of(it.url)
             if _is_port(it.url) and address in pages:
-                # Whoever gets a page there knows that the port takes connections.
+                # An HTTP check of the same address also shows whether the port is open.
                 host = next(other.host for other in questions if other.url == pages[address])
                 it = Question(pages[address], it.about, partial(_tell_of_port, it.hear), host)
             at[address].setdefault(it.url, []).append(it)
@@ -123,8 +127,9 @@ class InTurn:
         self._in_question = in_question
 
     async def run(self) -> None:
-        """Ask until cancelled."""
-        # A connection of its own for each request: as many are open as are asked, and a port has to take them.
+        """Run the checks until cancelled."""
+        # Use a new connection for each request, so that each check also tests that the port accepts
+        # connections.
         connector = aiohttp.TCPConnector(force_close=True)
         # A load balancer's cookie would tie this process to one replica.
         jar = aiohttp.DummyCookieJar()
@@ -180,7 +185,7 @@ class InTurn:
 
 
 class _Address:
-    """What is asked at one host and port."""
+    """The checks and their schedule for one host and port."""
 
     def __init__(self, address: str, questions: Mapping[str, list[Question]], place: Place) -> None:
         of_users = any(it.promise for them in questions.values() for it in them)
@@ -188,14 +193,14 @@ class _Address:
         self.questions = questions
         self.open: dict[int, asyncio.Task[None]] = {}
         self.said = Said(HealthAnswer.WELL)
-        """The newest answer."""
+        """The latest response."""
 
 
 def asked_about(questions: Mapping[str, Sequence[Question]], names: Collection[str]) -> list[str]:
-    """The URLs at one address that tell of whom ``names`` puts in question.
+    """Return the URLs at one address that check the services or probes in ``names``.
 
-    The page of a promise that is in question is one of them only where no other is: else it would keep the agents
-    from asking who is ill, and it is asked often enough beside.
+    The probe's URL is included only if no other URL matches. It runs often enough anyway, and would
+    delay the checks of the unhealthy service.
     """
     ill = [
         url for url, them in questions.items() if any(not it.about.isdisjoint(names) for it in them)
@@ -206,7 +211,7 @@ def asked_about(questions: Mapping[str, Sequence[Question]], names: Collection[s
 
 
 def _newest(said: Said, heard: Heard, url: str) -> Said:
-    """In words, what was heard last; nobody said anything where nobody answered."""
+    """Return the details of the latest result: ``said``, or a timeout if there was no response."""
     is_silent = heard.answer is HealthAnswer.SILENT
     return _timed_out(url) if is_silent else said
 
@@ -220,7 +225,7 @@ def _is_port(url: str) -> bool:
 
 
 def _tell_of_port(hear: Hear, heard: tuple[Heard, ...], said: Said) -> None:
-    """Say of a port what the answers to a page mean for it; silence may be that of the page alone."""
+    """Derive a port's results from an HTTP check. Timeouts are skipped: they may be the page's alone."""
     refused = HealthAnswer.REFUSED
     answers = tuple(
         it if it.answer is refused else Heard(HealthAnswer.WELL, it.took_ms, it.ago_ms)
@@ -232,12 +237,12 @@ def _tell_of_port(hear: Hear, heard: tuple[Heard, ...], said: Said) -> None:
 
 
 async def accepts(address: str) -> bool:
-    """Connect to ``host:port``, which is all that a database answers to strangers.
+    """Connect to ``host:port``, the only check that a database allows without credentials.
 
-    False: it greets with the words that it has no connection left.
+    Return False if the server's greeting reports that it has no free connections.
 
     Raises:
-        OSError: nobody takes the connection; TimeoutError when nobody says anything.
+        OSError: The connection failed, or timed out (``TimeoutError``).
     """
     host, _, port = address.rpartition(":")
     async with asyncio.timeout(WITHIN_S):
@@ -253,9 +258,10 @@ async def accepts(address: str) -> bool:
 async def answer_of(
     session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
 ) -> Said:
-    """Run one health check of ``url``, as ``host`` if one is given. The session sets the timeout.
+    """Run one health check of ``url``, with an optional Host header. The session sets the timeout.
 
-    A redirect and status 429 pass: the service runs, and a rate limit says nothing about its health.
+    A redirect and status 429 pass: the service is running, and a rate limit does not mean that it
+    is unhealthy.
     """
     said, _ = await _request(session, Target(url, host), trust, {}, is_health_check=True)
     if said.status == HTTPStatus.TOO_MANY_REQUESTS:
@@ -277,7 +283,7 @@ async def probe(
         try:
             context_for(trust)
         except OSError as error:
-            # Our own missing file is no outage of the site.
+            # A missing local file is not an outage of the site.
             warning = f"ca_file {trust.ca_file} cannot be used ({error.strerror}), so only the certificate's dates are checked. Correct it in [promise]."
             trust = DATES_ONLY
     for count in range(MAX_REDIRECTS + 1):

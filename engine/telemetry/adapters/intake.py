@@ -1,27 +1,26 @@
-"""Between a door and the window: a bounded queue that says no instead of growing (pure)."""
+"""Bounded queue between the ingest endpoints and the sliding window. No I/O."""
 
 from collections import deque
 
 from engine.telemetry.records import Batch, Record
 
 MAX_WAITING = 50_000
-"""Records that may wait: a second of a large fleet, some ten megabytes."""
+"""Maximum number of queued records: one second of a large fleet, or some ten megabytes."""
 
 
 class Intake:
-    """What came through the doors and has not been looked at yet.
+    """Queue of received records that have not been processed yet.
 
-    A batch is taken whole or not at all, so that a sender that is told to come back later may send
-    the same again without anything counting twice.
+    A batch is accepted or rejected as a whole, so a sender can retry it without creating duplicates.
     """
 
     def __init__(self, limit: int = MAX_WAITING) -> None:
         self.taken = 0
-        """Records taken so far."""
+        """Number of records accepted so far."""
         self.rejected = 0
-        """Records that could not be used."""
+        """Number of invalid records in accepted batches."""
         self.refused = 0
-        """Batches that were refused because too much was waiting."""
+        """Number of batches rejected because the queue was full."""
         self._limit = limit
         self._waiting: deque[Record] = deque()
         self._urgent: deque[Record] = deque()
@@ -30,10 +29,10 @@ class Intake:
         return len(self._waiting) + len(self._urgent)
 
     def offer(self, batch: Batch, *, urgent: bool = False) -> bool:
-        """Take ``batch``, or refuse it because too much waits already.
+        """Add ``batch`` to the queue, or return False if the queue is full.
 
-        One that is larger than the whole queue is taken when nothing else waits: it will not get
-        smaller by being sent again. What is ``urgent`` has a queue of its own, and is taken first.
+        An empty queue accepts a batch of any size, because a retry would not make it smaller.
+        ``urgent`` batches have a separate queue, which is drained first.
         """
         queue = self._urgent if urgent else self._waiting
         if queue and len(queue) + len(batch.records) > self._limit:
@@ -45,7 +44,7 @@ class Intake:
         return True
 
     def take(self, most: int = MAX_WAITING) -> list[Record]:
-        """Up to ``most`` of the waiting records, oldest first, after all that are urgent."""
+        """Remove and return all urgent records, then up to ``most`` others, oldest first."""
         urgent = list(self._urgent)
         self._urgent.clear()
         return urgent + [self._waiting.popleft() for _ in range(min(most, len(self._waiting)))]

@@ -1,9 +1,10 @@
-"""The doors at which others knock: OTLP/HTTP and Alertmanager's webhook on one port (a shell).
+"""The ingest endpoint: OTLP/HTTP and the Alertmanager webhook on one port.
 
-Loopback unless TLS is given, a bearer token from a 0600 file, bodies and what they unpack to
-bounded, a slow or idle caller cut off, and a full intake answered with 503 and ``Retry-After`` as
-the OTLP specification wants it, so that the sender keeps what we cannot take. Requests are read one
-after the other and aside: the largest takes seconds, for which nobody else should wait.
+It listens on loopback unless TLS is configured, and requires a bearer token from a 0600 file. Body
+sizes are limited before and after decompression, and slow or idle clients are disconnected. A full
+intake returns 503 with ``Retry-After``, as the OTLP specification requires, so that the sender
+keeps the data. Requests are parsed one at a time in a worker thread, because the largest take
+seconds.
 """
 
 import asyncio
@@ -40,21 +41,21 @@ from engine.telemetry.source_register import SourceRegister
 
 MAX_CONNECTIONS = 64
 MAX_OF_ALL = 1_000
-"""Connections to the door of all senders: three exporters for each of three hundred services."""
+"""Connection limit of the endpoint that feeds all agents: three exporters each for 300 services."""
 IDLE_S = 15.0
-"""A connection on which nothing whole has come for this long is closed."""
+"""A connection without a complete request for this long is closed."""
 READ_S = 10.0
-"""A body has to arrive within this time."""
+"""Timeout for receiving a request body."""
 MAX_HELD_BYTES = 64 << 20
-"""Of all requests that have begun to come and are not read yet."""
+"""Maximum total size of the request bodies that are being received or waiting to be parsed."""
 TOO_LARGE = web.HTTPRequestEntityTooLarge.status_code
 TOO_LARGE_WEIGHT = 1_000
-"""Records that could have been read while a request was found to be too large."""
+"""Cost of an oversized request, in records, charged to the load-shedding budget."""
 RETRY_AFTER_S = "1"
 PROTOBUF = "application/x-protobuf"
 JSON = "application/json"
 MAX_REASONS = 256
-"""Different reasons for leaving something out that are told in the log, each once."""
+"""Maximum number of distinct rejection reasons that are logged. Each is logged once."""
 
 HINT = "nobody has sent anything here"
 _FIRST_BYTES = 4
@@ -70,7 +71,7 @@ log = structlog.get_logger()
 
 
 class Listener:
-    """Answers requests; what they held goes into ``intake``."""
+    """HTTP server that parses telemetry requests and adds their records to ``intake``."""
 
     def __init__(
         self,
@@ -84,17 +85,17 @@ class Listener:
         budget: Budget | None = None,
         trusted: tuple[str, Intake] | None = None,
     ) -> None:
-        """With the ``names`` of a manifest, senders are told of what names none of its services.
+        """Create the server. With the manifest's ``names``, unknown services are reported to senders.
 
-        ``register`` is told what comes and what is left out. What is taken is handed to ``copy`` as it
-        came, and ``budget`` says what is refused unread while too much comes. ``trusted`` is a second
-        token, and the intake for the requests that present it.
+        ``register`` records what is received and dropped. ``copy`` receives each accepted request
+        in its original form. ``budget`` decides which requests are rejected unparsed under
+        overload. ``trusted`` is a second token, with the intake for requests that present it.
         """
         self.intake = intake
         self.turned_away = 0
-        """Requests refused for their token, host, size, form, or time, or since too much came."""
+        """Number of requests rejected for their token, host, size, format, a timeout or overload."""
         self.shed = 0
-        """Of these, what was refused unread while too much came."""
+        """Number of requests rejected unparsed because of overload. Included in ``turned_away``."""
         self.connections_refused = 0
         self._intakes = ((token, intake), *([trusted] if trusted else []))
         self._listen = listen
@@ -108,16 +109,16 @@ class Listener:
         self._held_bytes = 0
         self._reading, self._reading_alerts = asyncio.Lock(), asyncio.Lock()
         self._heard: dict[web.RequestHandler, float] = {}
-        """When each open connection last brought something whole."""
+        """Time of each open connection's last complete request."""
         self._server = web.Server(self._serve, access_log=None, auto_decompress=False)
 
     @property
     def connections(self) -> int:
-        """How many are open."""
+        """Number of open connections."""
         return len(self._server.connections)
 
     def protocol(self) -> asyncio.Protocol:
-        """What serves the next connection; one too many is closed as it opens."""
+        """Return the protocol for a new connection. Connections over the limit are closed at once."""
         most = MAX_CONNECTIONS if self._copy is None else MAX_OF_ALL
         if self.connections >= most:
             self.connections_refused += 1
@@ -127,12 +128,13 @@ class Listener:
         return handler
 
     async def watch(self) -> None:
-        """Close connections that bring nothing, until cancelled."""
+        """Close idle connections, until cancelled."""
         closed: set[web.RequestHandler] = set()
         while True:
             await asyncio.sleep(1.0)
             limit, opened = self._now_s() - IDLE_S, set(self._server.connections)
-            # One that opens at this moment is not among them yet: it has closed if that is so twice.
+            # A connection that is just opening is not listed yet, so it counts as closed only if it
+            # is missing twice.
             for handler in closed - opened:
                 del self._heard[handler]
             closed = self._heard.keys() - opened
@@ -147,7 +149,7 @@ class Listener:
         """Close all connections."""
         await self._server.shutdown(1.0)
 
-    # --- one request ----------------------------------------------------------------------------
+    # --- Request handling -------------------------------------------------------------------------
 
     async def _serve(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
@@ -160,7 +162,7 @@ class Listener:
             if reason.status == web.HTTPServiceUnavailable.status_code:
                 response.headers["Retry-After"] = RETRY_AFTER_S
             if reason.status != web.HTTPServiceUnavailable.status_code or not _is_whole(request):
-                # What is left of a body that nobody will read must not be taken for a request.
+                # The unread rest of the body must not be parsed as the next request.
                 response.force_close()
             return response
         finally:
@@ -171,7 +173,9 @@ class Listener:
         try:
             intake = self._authorize(request)
             sent = await self._received(request, packed)
-            self._heard[request.protocol] = math.inf  # From here on it waits for us.
+            self._heard[request.protocol] = (
+                math.inf
+            )  # Not idle: the client is now waiting for the server.
             async with self._reading_alerts if sent.is_alert else self._reading:
                 self._refuse_what_is_too_much(path)
                 batch = await asyncio.to_thread(read, sent, self._names)
@@ -205,7 +209,7 @@ class Listener:
         raise TurnedAway(401, "show the token of this door: Authorization: Bearer TOKEN")
 
     async def _received(self, request: web.BaseRequest, packed: bytearray) -> SentRequest:
-        """Return the request as it was sent, and put its body into ``packed``."""
+        """Validate the request, read its body into ``packed``, and return it unparsed."""
         if request.path not in PATHS:
             last = request.path.rpartition("/")[2]
             raise TurnedAway(404, f"no door {last[:40]!r}; there are {', '.join(PATHS)}")
@@ -221,7 +225,7 @@ class Listener:
         return SentRequest(request.path, media == JSON, encoding, bytes(packed))
 
     async def _fill(self, packed: bytearray, request: web.BaseRequest) -> None:
-        """Put in the body as it comes; raises ``TurnedAway`` when it is too large, too slow or damaged."""
+        """Read the body into ``packed``. Raise ``TurnedAway`` if it is too large, too slow or corrupt."""
         try:
             async with asyncio.timeout(READ_S):
                 async for chunk in request.content.iter_any():
@@ -233,7 +237,8 @@ class Listener:
                     if self._held_bytes > MAX_HELD_BYTES:
                         raise TurnedAway(503, "too much is waiting; send it again")
         except TimeoutError:
-            # Nobody sends again what was answered with 408 (OTLP/HTTP, "Retryable Response Codes").
+            # Use 503, because senders do not retry after 408 (OTLP/HTTP, "Retryable Response
+            # Codes").
             why = f"the body took longer than {READ_S:.0f} s; send it again"
             raise TurnedAway(503, why) from None
         except web.RequestPayloadError:
@@ -245,7 +250,7 @@ class Listener:
             raise TurnedAway(503, f"{TOO_MUCH}; send it again later")
 
     def _tell(self, batch: Batch, door: str) -> None:
-        """Say in the log, too, why something was left out: few senders show what they are answered."""
+        """Record the batch and log why records were rejected, since few senders show the response."""
         self._sources[door].took(batch, self._clock.unix_ms(), self._names)
         if batch.why and batch.why not in self._reasons and len(self._reasons) < MAX_REASONS:
             self._reasons.add(batch.why)
@@ -265,12 +270,12 @@ class Listener:
 
 
 def _is_whole(request: web.BaseRequest) -> bool:
-    """Whether all of its body has come, and was read."""
+    """Check whether the request's body has been read completely."""
     return request.content.at_eof()
 
 
 def _refused(reason: TurnedAway, *, in_protobuf: bool) -> web.Response:
-    """The refusal in the form of the request: others cannot show it to anybody."""
+    """Return an error response in the request's own encoding, so that the sender can display it."""
     if not in_protobuf:
         return web.json_response({"message": reason.why}, status=reason.status)
     body = otlp.refusal(reason.why)
@@ -317,7 +322,7 @@ class _Handler(web.RequestHandler):
 
 
 class _Closed(asyncio.Protocol):
-    """A connection too many."""
+    """Protocol that immediately closes a connection over the limit."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         transport.close()
@@ -335,13 +340,13 @@ async def open_doors(
     budget: Budget | None = None,
     trusted: tuple[str, Intake] | None = None,
 ) -> AsyncGenerator[tuple[Listener, int]]:
-    """Open the doors; yields them and the port that they listen on.
+    """Start the ingest endpoint, and yield the server and its port.
 
     The arguments are those of ``Listener``.
 
     Raises:
-        Malformed: ``listen`` would show the token to a network.
-        OSError: the address is taken or not ours.
+        Malformed: ``listen`` would expose the token on the network without TLS.
+        OSError: The address is in use or is not local.
     """
     listen.check()
     context = None

@@ -1,4 +1,4 @@
-"""The state of services on the actuator's machine, as the actuator tells it (``engine.actuator.status_socket``)."""
+"""Client for the status of services on the actuator's machine (``engine.actuator.status_socket``)."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -18,11 +18,11 @@ ASK_EVERY_S = 1.0
 ANSWER_WITHIN_S = 2.0
 MOST_NAMED = 3
 MAX_STATUS_BYTES = 4 << 20
-"""512 services with 16 releases each take less than half of it."""
+"""Maximum size of a status response. 512 services with 16 releases each need less than half."""
 
 
 class LocalStatus:
-    """Asks once a second, and tells ``see`` (a shell)."""
+    """Polls the actuator for the services' status once per second and passes it to ``see``."""
 
     def __init__(
         self,
@@ -32,7 +32,7 @@ class LocalStatus:
         phase_ms: int = 0,
         register: SourceRegister | None = None,
     ) -> None:
-        """Ask at ``socket``, ``phase_ms`` after each full second, so that not all ask at once."""
+        """Create a poller for ``socket``. ``phase_ms`` staggers the processes within each second."""
         every_ms = round(1_000 * ASK_EVERY_S)
         self._source = (register or SourceRegister()).add("status of processes", every_ms)
         self._socket = socket
@@ -41,7 +41,7 @@ class LocalStatus:
         self._phase_ms = phase_ms
 
     async def run(self) -> None:
-        """Ask until cancelled."""
+        """Poll until cancelled."""
         while True:
             await asyncio.sleep(self._until_next_s())
             await self.ask()
@@ -52,7 +52,7 @@ class LocalStatus:
         return (period_ms - (now_ms - self._phase_ms) % period_ms) / 1_000
 
     async def ask(self) -> None:
-        """Ask once."""
+        """Poll once."""
         try:
             status = await _ask(self._socket)
         except (OSError, TimeoutError) as error:
@@ -72,7 +72,7 @@ class LocalStatus:
 
 
 def _in_words(unread: Mapping[str, str]) -> str:
-    """Why nothing is told of some services; whoever has the same reason is named together."""
+    """Describe the first status error, and list the services that have the same error."""
     first = next(iter(unread.values()))
     names = [name for name, why in unread.items() if why == first]
     more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
@@ -80,10 +80,10 @@ def _in_words(unread: Mapping[str, str]) -> str:
 
 
 async def ask_status(socket: Path) -> FleetStatus:
-    """What the actuator behind ``socket`` tells now.
+    """Return the current fleet status from the actuator at ``socket``.
 
     Raises:
-        OSError: nobody is there, or what is said is no status.
+        OSError: The actuator is unreachable or its response is not a status.
     """
     return FleetStatus((await _ask(socket)).services)
 
@@ -95,7 +95,7 @@ async def _ask(socket: Path) -> ToldStatus:
         try:
             line = await reader.readline()
             return msgspec.json.decode(line, type=ToldStatus)
-        except ValueError as error:  # Too long a line, or no status in it.
+        except ValueError as error:  # The line is too long or is not a status.
             raise ConnectionError(f"{socket}: no status: {error}") from None
         finally:
             writer.close()

@@ -1,4 +1,4 @@
-"""What stands before the words of a log line: times, who collected it, and levels that are no words (pure)."""
+"""Parsing of log line prefixes: timestamps, collector prefixes and level markers. No I/O."""
 
 import re
 from datetime import UTC, datetime
@@ -10,28 +10,28 @@ from engine.telemetry.structured import SYSLOG_SEVERITIES
 __all__ = ["Opened", "dated", "graded", "opened", "seconds_of"]
 
 MILLIS_FROM = 1e11
-"""A larger number is Unix milliseconds; above a thousand times that, micro-, then nanoseconds."""
+"""Timestamps above this are Unix milliseconds; each further factor of 1,000 is a finer unit."""
 MOST_HEADS = 3
-"""Collectors that hand a line on to each other."""
+"""Maximum number of nested collector prefixes on one line."""
 _ZONES = (
     "UTC|GMT|WES?T|CES?T|EES?T|MSK|BST|TRT|IST|PKT|ICT|WIB|SGT|HKT|PHT|CST|JST|KST|A[CEW][SD]T|NZ[SD]T"
     "|[PMCEA][SD]T|AK[SD]T|HST|BRT|ART|CLS?T|COT|SAST|WAT|CAT|EAT"
 )
-"""As PostgreSQL and others write them (tz database); a GET is none."""
+"""Time zone abbreviations (tz database), listed explicitly so that "GET" does not match."""
 _TIME = re.compile(
-    # Celery and TensorFlow write a colon behind it.
+    # Celery and TensorFlow write a colon after the timestamp.
     r"\[?(?P<time>\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d)?)"
     rf"(?: (?:{_ZONES}|[+-]\d\d)(?![^\s\]]))?(?:\]|:(?= ))?\s+"
 )
 _ZONE_S, _ZONES_S, _LATE_S = 900, 14 * 3_600, 60
-"""What zones differ by, at most, and how late a line is read that was just written."""
+"""Granularity of time zone offsets, their maximum, and the allowed delay in reading a line."""
 _INDENTS = frozenset(" \t")
 _CONTROLS = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
-"""Colours, and what Compose puts before each line to clear it (ECMA-48, 5.4)."""
+"""ANSI colour codes, and the erase-line code that Compose puts before each line (ECMA-48, 5.4)."""
 _COLLECTED = re.compile(
-    # Kubernetes' runtimes, behind the time (CRI logging).
+    # Kubernetes container runtimes, after the timestamp (CRI logging).
     r"(?:stdout|stderr) [FP] "
-    # The Java Service Wrapper, which calls whatever a JVM prints INFO.
+    # The Java Service Wrapper, which labels all JVM output as INFO.
     r"|[A-Z]{4,6} {1,4}\| jvm \d+ {1,4}\| [\d/]{10} [\d:]{8} \| "
     # Docker Compose, foreman and PM2: ``orders-1  | ``, ``03:20:01 web.1  | ``, ``0|orders  | ``.
     r"|(?:\d\d:\d\d:\d\d )?(?:\d{1,3}\|)?(?P<run>[A-Za-z0-9][\w.@-]{1,127})\s{1,64}\| ?"
@@ -39,11 +39,11 @@ _COLLECTED = re.compile(
     r"|debug (?=\d{4}-\d\d-\d\dT)"
     # kubectl logs --prefix.
     r"|\[pod/(?P<pod>[\w.-]{1,253})/[\w.-]{1,253}\] "
-    # Files of syslog's, and what journalctl prints: ``Dec 22 03:20:01 host orders[12]: ``.
+    # Syslog files and journalctl output: ``Dec 22 03:20:01 host orders[12]: ``.
     r"|(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )?(?:(?P<host>[\w.:-]{1,253}) )?(?P<program>[\w./@-]{1,64}\[[\w.]{1,20}\]): "
 )
 _PRIORITY = re.compile(r"<(?P<priority>\d{1,3})>(?:1 (?=\S))?")
-"""Before a line that syslog or systemd reads: facility and severity in one number (RFC 5424, 3164)."""
+"""The syslog priority prefix, which encodes facility and severity in one number (RFC 5424, 3164)."""
 _GRADED = re.compile(
     # glog and klog; CockroachDB writes the year, too.
     r"(?P<glog>[IWEF])\d{4}(?:\d\d)? \d\d:\d\d:\d\d[.\d]*\s+\d+ [^\]\s]+\]? "
@@ -57,9 +57,9 @@ _GRADED = re.compile(
     r"|(?P<cups>[DIWEFC]) (?=\[\d)"
     # Db2's db2diag.log: a time, the record's number, and the level in a column.
     r"|\d{4}-\d\d-\d\d-[\d.]{15}[+-]\d{3} [A-Z]\d{1,18}[A-Z]\d{1,9} +LEVEL: (?P<db2>[A-Z][a-z]{3,8})\b"
-    # Samba: ``[2026/12/22 03:20:01.123456,  0] ``, and more behind the number.
+    # Samba: ``[2026/12/22 03:20:01.123456,  0] ``, optionally with more fields.
     r"|\[\d{4}/\d\d/\d\d \d\d:\d\d:\d\d(?:\.\d{1,6})?, {1,2}(?P<samba>\d{1,2})(?:\]|,) ?"
-    # Ceph, behind its thread: what is below 0 is an error, all else is told by words.
+    # Ceph, after the thread ID: level -1 is an error; other lines are judged by their text.
     r"|[0-9a-f]{7,16} {1,2}(?P<ceph>-1) "
     # npm's logger, which its tools share.
     r"|(?:npm|gyp|lerna|node-pre-gyp) (?P<npm>silly|verb|verbose|info|timing|http|notice|warn|WARN|error|ERR!) "
@@ -67,31 +67,36 @@ _GRADED = re.compile(
     r"|(?P<sign>[⨯✖✘❌⚠])\ufe0f?\s+"
 )
 _LETTER = re.compile(r"(?P<letter>[DIWEF])(?:!| \|)? {1,2}(?=\S)")
-"""Behind a time: MongoDB before 4.4, TensorFlow, Ray, GlusterFS; ``E!`` of Telegraf; ``E | `` of etcd."""
+"""A one-letter level after a timestamp.
+
+Used by MongoDB before 4.4, TensorFlow, Ray, GlusterFS, Telegraf (``E!``) and etcd (``E | ``).
+"""
 _OF_REDIS = {"#": "warning", "*": "info", "-": "info", ".": "debug"}
 _OF_SIGNS = {"⨯": "error", "✖": "error", "✘": "error", "❌": "error", "⚠": "warning"}
 _OF_SAMBA = ("error", "warning", *["info"] * 8)
-"""As its ``debug_level_to_priority`` tells syslog; from ten on they are for developers."""
+"""Severity by Samba debug level, as in its ``debug_level_to_priority``. Ten and above is debug."""
 _OF_NPM = {"silly": "debug", "verb": "debug", "timing": "debug", "http": "info"}
 _OF_ERLANG = {"CRASH": "error", "SUPERVISOR": "error", "PROGRESS": "info"}
 
 
 class Opened(NamedTuple):
-    """What a program wrote, without what those put before it who handed it on."""
+    """A log line with its collector prefixes and timestamp removed."""
 
     text: str
     at_s: float
     is_inner: bool
-    """Whether it is indented, and so goes on with the line before it."""
+    """Whether the line is indented, and so continues the previous line."""
     by: str
-    """Whose output it is, as the collector calls that: a run, a program (``cron[8]``), a pod (``orders-x2x4z[]``);
-    empty where it does not."""
+    """The writer named in the collector's prefix, or empty.
+
+    It is a container, a program (``cron[8]``) or a pod (``orders-x2x4z[]``).
+    """
     is_dated: bool
-    """Whether its own time was read, and taken away."""
+    """Whether the line had its own timestamp, which was parsed and removed."""
 
 
 def opened(line: str, now_s: float) -> Opened:
-    """What ``line`` holds; ``now_s`` dates it where nothing else does."""
+    """Strip the collector prefixes and timestamp from ``line``. ``now_s`` is the default time."""
     is_inner, by, is_dated = line[:1] in _INDENTS, "", False
     text, at_s = _clean(line), now_s
     for _ in range(MOST_HEADS):
@@ -115,13 +120,13 @@ def opened(line: str, now_s: float) -> Opened:
 
 
 def _clean(line: str) -> str:
-    """``line`` without control sequences and the marks around it: of byte order, or of a file that was cut."""
+    """Remove ANSI sequences, byte order marks and the NUL padding of a truncated file."""
     text = line.strip("\ufeff\0 \t\n\r\x0b\x0c")
     return _CONTROLS.sub("", text).strip() if "\x1b" in text else text
 
 
 def graded(text: str, *, is_dated: bool = False) -> tuple[str, str]:
-    """The logger's word for the level in a head of its own, and the line without that head."""
+    """Return the level from a logger-specific prefix, if any, and the text without that prefix."""
     if text.startswith("<"):
         priority = _PRIORITY.match(text)
         if priority is not None:
@@ -142,7 +147,7 @@ def graded(text: str, *, is_dated: bool = False) -> tuple[str, str]:
 
 
 def dated(text: str, now_s: float) -> tuple[str, float]:
-    """The words after the time with which a line begins, and that time."""
+    """Return the text after a leading timestamp and its time, or ``text`` and ``now_s`` if it has none."""
     found = _TIME.match(text)
     if found is None:
         return text, now_s
@@ -156,14 +161,14 @@ def dated(text: str, now_s: float) -> tuple[str, float]:
 
 
 def _zone_s(at_s: float, now_s: float) -> float:
-    """By how much the zone differs that a line leaves unsaid: it was just written."""
+    """Estimate the zone offset of a timestamp without a zone, assuming that it was just written."""
     off_s = round((now_s - at_s) / _ZONE_S) * _ZONE_S
     is_zone = abs(off_s) <= _ZONES_S and abs(now_s - at_s - off_s) <= _LATE_S
     return off_s if is_zone else 0.0
 
 
 def seconds_of(value: object) -> float | None:
-    """Unix seconds of what a logger wrote as a time; None where it is none."""
+    """Convert a logged timestamp (number or ISO 8601) to Unix seconds, or return None."""
     if isinstance(value, bool):
         return None
     if isinstance(value, int | float):

@@ -1,7 +1,7 @@
-"""Log lines as journald, JSON loggers and plain files write them, to records (pure).
+"""Parsers for journald, JSON and plain-text log lines. No I/O.
 
-The service is the one whose file it is, never what a line claims. Nothing here decides what may be
-kept of a line: masking and redaction happen behind the door, once for all doors.
+A line belongs to the service that owns the log, whatever the line claims. Masking and redaction
+happen later, in one place for all sources.
 """
 
 import errno
@@ -33,24 +33,24 @@ from engine.telemetry.templates import typed
 from engine.telemetry.writers import Writers
 
 MAX_LINE_BYTES = 65_536
-"""Of a line that are read, wherever it comes from."""
+"""Maximum number of bytes parsed per line, from any source."""
 MAX_SEARCHED = 1_024
-"""Characters of a line in which its owner's own pattern is looked for."""
+"""Maximum number of characters per line that the user's level pattern is matched against."""
 MAX_BEFORE = 256
-"""Characters before an object that ends its line, at most: a pod's name, a stream's."""
+"""Maximum length of a prefix, such as a pod or stream name, before a line's JSON object."""
 TOO_LONG = "a message of more than 4,096 bytes, which journalctl shows with --all"
 _TIMES = ("ts", "time", "timestamp", "t", "@timestamp", "t.$date", "@t", "asctime")
 _UNEASY = frozenset(("warning", "error", "critical"))
 MOST_BELOW = 32
-"""Lines that belong to a head on a line of its own, at most."""
+"""Maximum number of lines that inherit the level of a header line."""
 _IN_VAIN = re.compile(
     r"(?i)(?:^|: )(?:failed (?:to|with)|cannot|can't|could not|couldn't|unable to) "
 )
-"""Begins what did not succeed, though nobody says how bad that is."""
+"""Phrases that indicate a failure in a line without a level."""
 _BEGUN = re.compile(
     r"(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable):(?:.{0,256}:)?$"
 )
-"""What was thrown, where its words begin on the next line."""
+"""An exception line whose message starts on the next line."""
 _TAGS = r"(?:\s*\[[^\[\]]{0,80}\]){0,4}\s*"
 _EMPTY_RUBY_LINE = re.compile(
     rf"[WEFA], \[[^\]]{{1,60}}\]\s*(?:[A-Z]{{3,5}} )?(?:-- [\w.-]{{0,40}}:?)?{_TAGS}"
@@ -60,40 +60,40 @@ _ONLY_TAGS = re.compile(_TAGS)
 _ENDS_IN_VAIN = frozenset(
     (*(os.strerror(it).lower() for it in errno.errorcode), "not found", "command not found")
 )
-"""How C libraries, and Go after them, call the errors of a system; and what shells say. It stands behind a colon."""
+"""System error messages from C libraries, Go and shells, which appear after a colon."""
 
 
 class Format(StrEnum):
-    """How a log is written."""
+    """The format of a log file."""
 
     JSON = "json"
-    """One object a line."""
+    """One JSON object per line."""
     JOURNALD = "journald"
     """``journalctl --output=json``."""
     PLAIN = "plain"
-    """A time, a level and words, as most loggers print them."""
+    """Plain text with a timestamp, a level and a message."""
 
 
 class _Said(NamedTuple):
-    """What a line says."""
+    """The parsed fields of one log line."""
 
     at_s: float
     severity: str
-    """As its logger states it; empty where it does not."""
+    """The level stated by the logger, or empty."""
     body: str
     trace_id: str = ""
     is_inner: bool = False
-    """Whether it is indented, and so goes on with the line before it."""
+    """Whether the line is indented, and so continues the previous line."""
     by: str = ""
-    """Whose output it is, as a collector of several calls that."""
+    """The writer named in the collector's prefix, or empty."""
     stack: str = ""
 
 
 class LogReader:
-    """One log, line after line: what a line leaves unsaid, the one before it may have said.
+    """Stateful parser for one log, in which a line can inherit its level from earlier lines.
 
-    The frames of a stack are as bad as what they belong to, an exception or a dump that somebody asked
-    for; and .NET writes the level on a line of its own, before the words.
+    Stack frames get the level of the entry they belong to, whether that is an exception or a
+    requested thread dump. .NET writes the level on a separate line before the message.
     """
 
     def __init__(
@@ -103,34 +103,35 @@ class LogReader:
         level: str = "",
         writers: Writers | None = None,
     ) -> None:
-        """``level`` is its owner's own pattern: its first group is the level, or one that is called as it is.
+        """Create a parser for the log of ``service``.
 
-        Where others may write the same log, ``writers`` say whose a line is.
+        ``level`` is an optional regular expression from the user. The level is its first group, or
+        the name of a matching named group. ``writers`` assigns lines to services in a shared log.
         """
         self.is_unclear = False
-        """Whether nothing in the last line, nor its form, told how bad it is."""
+        """Whether the last line's severity could not be determined from its level or its text."""
         self.is_of_others = False
-        """Whether the last line was somebody else's, and so none."""
+        """Whether the last line was skipped because another program wrote it."""
         self.is_head = False
-        """Whether the last line was a level alone, which the next ones have."""
+        """Whether the last line held only a level, which applies to the following lines."""
         self._form = form
         self._service = service
         self._level = re.compile(level) if level else None
         self._writers = writers
         self._before = ""
-        """How bad the last line was that was no part of another."""
+        """Severity of the last line that was not a continuation."""
         self._is_stated = False
-        """Whether its logger said so."""
+        """Whether the logger stated that severity explicitly."""
         self._below = 0
-        """Lines that may still belong to the last head."""
+        """Number of further lines that may still belong to the last header line."""
         self._stack = Stack()
         self._begun = ""
-        """What was thrown, while its words are awaited."""
+        """An exception line whose message is expected on the next line."""
         self._announced: _Said | None = None
         """An error line without a message, whose level belongs to the next line."""
 
     def read(self, line: bytes, now_s: float) -> LogRecord | None:
-        """The record in ``line``; None where there is none. ``now_s`` dates what carries no time."""
+        """Parse ``line`` into a record, or return None. ``now_s`` is the default timestamp."""
         self.is_unclear = self.is_of_others = self.is_head = False
         text = line[:MAX_LINE_BYTES].decode(errors="replace")
         said = _READERS[self._form](text, now_s)
@@ -150,7 +151,7 @@ class LogReader:
             self._below = 0
             return None
         if not said.body:
-            # Erlang's reports, and Db2's: ``=ERROR REPORT==== 22-Dec-2026::03:20:01 ===``.
+            # Header lines of Erlang and Db2: ``=ERROR REPORT==== 22-Dec-2026::03:20:01 ===``.
             self._before, self._is_stated, self._below = said.severity, True, MOST_BELOW
             self.is_head = True
             return None
@@ -187,7 +188,7 @@ class LogReader:
         return said if is_own_entry else said._replace(severity=head.severity)
 
     def _tells(self, said: _Said, part: Part) -> bool:
-        """Whether a line that is no object tells of trouble: a runtime prints its crash past the logger."""
+        """Check whether a non-JSON line in a JSON log reports a problem, such as a runtime's crash."""
         goes_on = self._before in _UNEASY and (said.is_inner or part is not Part.NONE)
         return (
             goes_on
@@ -197,7 +198,7 @@ class LogReader:
         )
 
     def _unstated(self, said: _Said, part: Part) -> str:
-        """How bad a line is that does not say so: by what it belongs to, else by its form."""
+        """Infer the severity of a line without a level, from the preceding entry or from its text."""
         if part is Part.FRAME:
             return self._before or "info"
         if part is Part.THROWN:
@@ -219,22 +220,22 @@ class LogReader:
 
 
 def _tells_of_failure(body: str) -> bool:
-    """Whether a line without a level tells of trouble: by its form, or because it says what is wrong."""
+    """Check whether a line without a level looks like a failure or names a known cause."""
     line = typed(body)
     if has_form_of_failure(line):
         rest = without_harmless(body)
         return rest == body or has_form_of_failure(typed(rest))
-    # What was typed may decide what it is: "retry in 20 s".
+    # Match the unmasked text, because a value can matter, as in "retry in 20 s".
     return is_told_in(line) and bool(cause_in(body))
 
 
 def read(line: bytes, form: Format, service: str, now_s: float) -> LogRecord | None:
-    """The record in ``line`` by itself; None where there is none. ``now_s`` dates what carries no time."""
+    """Parse a single line without context, or return None. ``now_s`` is the default timestamp."""
     return LogReader(form, service).read(line, now_s)
 
 
 def objection_to_level(pattern: str) -> str:
-    """Why ``pattern`` cannot find a level; empty where it can."""
+    """Return why ``pattern`` is not a valid level pattern, or an empty string if it is valid."""
     try:
         groups = re.compile(pattern).groups
     except re.error as error:
@@ -243,7 +244,7 @@ def objection_to_level(pattern: str) -> str:
 
 
 def _found_by(level: re.Pattern[str], text: str) -> str:
-    """The severity that the owner's pattern finds; empty where it finds none."""
+    """Return the severity that the user's pattern finds in ``text``, or an empty string."""
     found = level.search(text, 0, MAX_SEARCHED)
     if found is None:
         return ""
@@ -258,13 +259,13 @@ def _json(line: str, now_s: float) -> _Said | None:
 
 
 def _object(text: str, now_s: float) -> _Said | None:
-    """What an object says; what a container's runtime wrapped is opened."""
+    """Parse a JSON log line, unwrapping a container runtime's envelope."""
     found = fields_in(text)
     body, thrown = first_text(found, MESSAGES), thrown_in(found)
     at = seconds_of(next((found[key] for key in _TIMES if key in found), None))
     at_s = now_s if at is None else at
     if body and "stream" in found and found.get("log") == body:
-        # Each wrapping escapes the last one's quotes, so that a line's length bounds their number.
+        # Each envelope escapes the inner quotes, so the line length limits the recursion.
         return _plain(body, at_s)
     if not (body or thrown):
         return None
@@ -291,11 +292,11 @@ def _journald(line: str, now_s: float) -> _Said | None:
     priority = found.get("PRIORITY")
     known = isinstance(priority, str) and len(priority) == 1 and priority in "01234567"
     severity = SYSLOG_SEVERITIES[int(priority)] if known and isinstance(priority, str) else "info"
-    # Information is what systemd calls whatever a service prints: the line itself knows better.
+    # systemd labels all of a service's output as info, so parse the level from the text.
     said = _plain(message, at_s) if severity == "info" and message != TOO_LONG else None
     if said is None:
         return _Said(at_s, severity, message, is_inner=message[:1] in (" ", "\t"))
-    # Who speaks to the journal himself means the priority that he gives.
+    # A program that logs to the journal directly sets the priority on purpose.
     is_meant = found.get("_TRANSPORT", "stdout") != "stdout"
     return said._replace(
         at_s=at_s, body=message, severity=said.severity or ("info" if is_meant else "")
@@ -303,7 +304,7 @@ def _journald(line: str, now_s: float) -> _Said | None:
 
 
 def _listed(message: list[object]) -> str:
-    """What journalctl writes as a list: the bytes of what is no UTF-8, or the texts of several fields."""
+    """Decode a journalctl list value: the bytes of a non-UTF-8 message, or several field values."""
     texts = [it for it in message if isinstance(it, str)]
     if texts:
         return "\n".join(texts)
@@ -312,14 +313,14 @@ def _listed(message: list[object]) -> str:
 
 
 def _plain(line: str, now_s: float) -> _Said | None:
-    """What a program printed: an object, pairs, or a time, a level and words."""
+    """Parse a plain line: a JSON object, key=value pairs, or a timestamp, level and message."""
     text, at_s, is_inner, by, is_dated = opened(line, now_s)
     said = _object(text, at_s) if text.startswith("{") else None
     if said is not None:
         return said._replace(by=by) if by else said
     given, text = graded(text, is_dated=is_dated)
     if given and not is_dated:
-        # Behind syslog's number stands what syslog writes.
+        # The syslog priority is followed by the usual syslog prefix.
         text, at_s, is_inner, by, _ = opened(text, at_s)
     if not given and "=" in text and " " in text:
         given = level_in(pairs_in(text))
@@ -341,7 +342,7 @@ def _plain(line: str, now_s: float) -> _Said | None:
 
 
 def _held(text: str, at_s: float) -> _Said | None:
-    """The object behind whatever a collector writes before a line; None where it states no level."""
+    """Parse a JSON object after an unknown prefix. Return None unless it has a level."""
     start = text.find('{"', 0, MAX_BEFORE)
     said = _object(text[start:], at_s) if start > 0 else None
     if said is None or not said.severity:

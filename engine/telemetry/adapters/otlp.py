@@ -1,9 +1,8 @@
-"""OTLP: export requests of metrics, logs and traces to records (pure).
+"""Parser for OTLP export requests of metrics, logs and traces. No I/O.
 
-Protobuf and JSON, as the OpenTelemetry protocol specification 1.x defines them. What each row says is
-read by ``otlp_points``, ``otlp_spans`` and ``otlp_logs``.
-
-A request is counted before it is decoded: its parts may be a hundred times as large in memory.
+It accepts protobuf and JSON as defined in the OpenTelemetry protocol specification 1.x. Individual
+items are converted by ``otlp_points``, ``otlp_spans`` and ``otlp_logs``. A request's parts are
+counted before decoding, because they can take a hundred times more space in memory.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -45,21 +44,26 @@ if TYPE_CHECKING:
     from opentelemetry.proto.resource.v1.resource_pb2 import Resource
 
 MAX_DEPTH = 32
-"""Levels that a JSON request may nest; OTLP's own need twelve."""
+"""Maximum nesting depth of a JSON request. OTLP itself needs twelve levels."""
 MAX_PARTS = 1_500_000
-"""Spans, points, lines, attributes and values of one request in protobuf, as ``most_parts_in`` counts them: a
-collector sends 8,192 spans at once, which may have thirty attributes each."""
+"""Maximum number of parts in a protobuf request, as counted by ``most_parts_in``.
+
+Parts are spans, points, log records, attributes and values. A collector sends 8,192 spans at once,
+with up to thirty attributes each.
+"""
 MAX_VALUES = 750_000
-"""Of one in JSON, where an attribute has four: the same spans may have 20 attributes each."""
+"""Maximum number of values in a JSON request: 8,192 spans with 20 attributes of four values."""
 MAX_ROWS = 40_000
-"""Spans, lines and points of one request, and what they are grouped by: 8,192 points, each with a metric, a
-scope and a resource of its own, are 32,768."""
+"""Maximum number of spans, log records, points and their enclosing groups per request.
+
+8,192 points, each with its own metric, scope and resource, need 32,768.
+"""
 MAX_RECORDS = 150_000
-"""Made of them: 8,192 histograms with the SDK's usual sixteen buckets are 147,456."""
+"""Maximum number of records per request. 8,192 histograms with 16 buckets produce 147,456."""
 
 
 class Signal(StrEnum):
-    """What a request carries; the last part of its path."""
+    """The type of telemetry in a request, which is also the last segment of its path."""
 
     METRICS = "metrics"
     LOGS = "logs"
@@ -67,11 +71,11 @@ class Signal(StrEnum):
 
 
 def read(signal: Signal, body: bytes, *, json: bool, names: ServiceNames | None = None) -> Batch:
-    """The records of one export request.
+    """Parse one export request into a batch of records.
 
     Raises:
-        TooMuch: it has more than the limits above.
-        Malformed: ``body`` is no such request; nothing of it is used.
+        TooMuch: The request exceeds one of this module's limits.
+        Malformed: ``body`` is not a valid request. No part of it is used.
     """
     try:
         with uncollected():
@@ -99,14 +103,14 @@ def _request_in(signal: Signal, body: bytes, *, json: bool) -> Message:
 
 
 def most_parts_in(signal: Signal, body: bytes, *, json: bool) -> int:
-    """No request has more parts than this: spans, points, lines, attributes and values."""
+    """Return an upper bound on the spans, points, log records, attributes and values in a request."""
     if json:
         return body.count(b"{") + body.count(b"[") + body.count(b",")
     return otlp_parts.most_parts_in(body, _form_of(signal))
 
 
 def answer(signal: Signal, batch: Batch, *, json: bool) -> bytes:
-    """The response to a request that was taken, with what of it could not be used."""
+    """Encode the response to an accepted request, including the number of rejected items."""
     response, rejected = _RESPONSES[signal]
     filled = response()
     if batch.rejected:
@@ -118,9 +122,9 @@ def answer(signal: Signal, batch: Batch, *, json: bool) -> bytes:
 
 
 def refusal(why: str) -> bytes:
-    """Why a request in protobuf was refused, as its sender can show it: a ``google.rpc.Status`` with its message.
+    """Encode an error message as a protobuf ``google.rpc.Status``.
 
-    That is field 2, a text, whose length goes before it in groups of seven bits (OTLP/HTTP, "Failures").
+    The message is field 2, a string prefixed with its length as a varint (OTLP/HTTP, "Failures").
     """
     text = why.encode(errors="replace")
     length, left = bytearray(), len(text)
@@ -130,11 +134,11 @@ def refusal(why: str) -> bytes:
     return b"\x12" + bytes(length) + bytes((left,)) + text
 
 
-# --- the walk ---------------------------------------------------------------------------------
+# --- Request traversal ----------------------------------------------------------------------------
 
 
 Step = Callable[[], Iterable[Record]]
-"""One row of the request, not yet read. ``tuple`` stands for whatever rows are grouped by: nothing to read, but counted."""
+"""Converts one item of a request when called. Groups use ``tuple``: counted, but without records."""
 
 
 class _Resources:
@@ -228,7 +232,7 @@ _RESPONSES: dict[Signal, tuple[type[Message], str]] = {
 
 
 def _form_of(signal: Signal) -> "Descriptor":
-    # Of one of two classes, by how the library was built.
+    # The descriptor's class depends on how the protobuf library was built.
     return cast("Descriptor", _REQUESTS[signal].DESCRIPTOR)
 
 

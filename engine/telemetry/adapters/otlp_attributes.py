@@ -1,4 +1,4 @@
-"""OTLP attributes as text, and who a resource says it is (pure)."""
+"""Conversion of OTLP attributes to text, and identification of resources. No I/O."""
 
 import zlib
 from typing import TYPE_CHECKING
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 NANO = 1e-9
 EARLIEST_NS = 10**18
-"""September 2001: whoever sends less counts in seconds, milli- or microseconds, or not at all."""
+"""Earliest valid timestamp (September 2001). Smaller values use the wrong unit or are unset."""
 MAX_TOLD = 256
-"""Attributes of a resource that are read; a pod with all its labels has fifty."""
+"""Maximum number of resource attributes read. A pod with all its labels has about fifty."""
 NAMING = (
     *("service.name", "k8s.deployment.name", "k8s.statefulset.name", "k8s.daemonset.name"),
     *(
@@ -27,14 +27,14 @@ NAMING = (
         "aws.ecs.task.family",
     ),
 )
-"""What says whose telemetry it is, the surest first: a collector that reads files knows no service."""
+"""Attributes that can name the service, most reliable first. File collectors set no service.name."""
 NAMESPACE = "k8s.namespace.name"
 
 
 def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
-    """Return the service of ``resource``, or "" if it has none or the SDK made the name up.
+    """Return the service of ``resource``, or "" if it has none or the SDK generated the name.
 
-    With ``fleet``, a workload in another namespace gets a name that no service has.
+    With ``fleet``, a workload in another namespace gets a qualified name that matches no service.
     """
     said = {
         pair.key: pair.value.string_value
@@ -60,7 +60,7 @@ def environment_labels(resource: "Resource") -> dict[str, str]:
 
 
 class Told:
-    """What a resource says of itself, read once for all of its scopes."""
+    """Checksum of a resource's attributes, computed once for all its scopes."""
 
     def __init__(self, resource: "Resource") -> None:
         said = sorted(
@@ -71,10 +71,10 @@ class Told:
         self._checksum = zlib.crc32("\n".join(said).encode()) if said else None
 
     def source_of(self, scope: str) -> str:
-        """What tells two tellers of one metric apart: eight digits of all that is said of them.
+        """Return eight hex digits that distinguish this resource and scope from other metric sources.
 
-        OpenTelemetry, "Metrics Data Model": a stream is identified by all attributes of its resource,
-        its scope, its name and its attributes. Empty where nothing but the service's name is told.
+        In OpenTelemetry's "Metrics Data Model", a stream is identified by its resource attributes,
+        scope, name and attributes. The result is empty if only the service name is set.
         """
         if self._checksum is None and not scope:
             return ""
@@ -82,15 +82,15 @@ class Told:
 
 
 def source_of(resource: "Resource", scope: str) -> str:
-    """As ``Told.source_of``, for one scope."""
+    """Return the source ID for one resource and scope. See ``Told.source_of``."""
     return Told(resource).source_of(scope)
 
 
 def seconds_of(unix_nano: int) -> float:
-    """A time of OTLP's as Unix seconds.
+    """Convert an OTLP timestamp to Unix seconds.
 
     Raises:
-        Unusable: it is none.
+        Unusable: The value is not a plausible time in nanoseconds.
     """
     if unix_nano < EARLIEST_NS:
         raise Unusable(f"the time {unix_nano} is not in nanoseconds since 1970")
@@ -98,7 +98,7 @@ def seconds_of(unix_nano: int) -> float:
 
 
 def text_of(value: "AnyValue") -> str:
-    """A plain value as text; of a list or a map only what it is."""
+    """Return a scalar attribute value as text, or a type placeholder for a list or map."""
     which = value.WhichOneof("value")
     if which is None:
         return ""

@@ -1,8 +1,8 @@
-"""OTLP's JSON form to protobuf's messages (pure).
+"""Conversion of OTLP's JSON encoding to protobuf messages. No I/O.
 
-As the OpenTelemetry protocol specification defines it: trace and span ids are hexadecimal, unlike in
-protobuf's own JSON mapping. The library's reader of that mapping takes a millisecond for a span, and
-would keep everybody waiting for eight seconds over one batch of a collector.
+OTLP encodes trace and span IDs in hexadecimal, unlike protobuf's standard JSON mapping. The
+protobuf library's JSON parser also takes a millisecond per span, and would block for eight seconds
+on one collector batch.
 """
 
 import base64
@@ -29,24 +29,24 @@ _WHOLE = frozenset(
 _FRACTIONS = frozenset({FieldDescriptor.TYPE_FLOAT, FieldDescriptor.TYPE_DOUBLE})
 
 
-# Any, here and below: a message's constructor takes a value for each field, whatever its type.
+# ``Any`` is used here and below because message constructors accept fields of every type.
 class _Field(NamedTuple):
     name: str
     value_of: Callable[[Any], Any] | None
-    """None where JSON has what protobuf takes."""
+    """Converter for the field's value, or None if the JSON value can be used as it is."""
 
 
 class _Form(dict[str, _Field]):
-    """The fields of one kind of message by their names in JSON; protobuf's own names are taken too."""
+    """The fields of one message type, by JSON name and by protobuf name."""
 
 
 def fields_of(kind: Descriptor, found: object) -> dict[str, Any]:
-    """What the constructor of a message of this ``kind`` takes, from a decoded JSON object.
+    """Convert a decoded JSON object to constructor arguments for the message type ``kind``.
 
-    What the message does not know is left out. How deep it nests is the caller's to bound.
+    Unknown fields are ignored. The caller must limit the nesting depth.
 
     Raises:
-        Malformed: it is no object, or a value has another form.
+        Malformed: ``found`` is not an object, or a value has the wrong type.
     """
     return _object(_form_of(kind), found)
 
@@ -64,7 +64,7 @@ def _object(form: _Form, found: object) -> dict[str, Any]:
 
 @lru_cache(maxsize=8)
 def _form_of(kind: Descriptor) -> _Form:
-    """The form of a ``kind`` of message, which holds those of its parts; some hold themselves."""
+    """Build the schema of a message type and its nested types, which may be recursive."""
     forms, todo = {kind.full_name: _Form()}, [kind]
     while todo:
         outer = todo.pop()
@@ -97,14 +97,14 @@ def _each(value_of: Callable[[Any], Any] | None, name: str, values: object) -> l
     if not isinstance(values, list):
         raise Malformed(f"{name} is a list")
     if value_of is not None:
-        # In place: what was decoded makes room for what becomes of it.
+        # Convert in place to save memory.
         for place, value in enumerate(values):
             values[place] = value_of(value)
     return values
 
 
 def _whole(value: object) -> int:
-    """Protobuf writes numbers of 64 bits as texts."""
+    """Parse an integer. Protobuf's JSON mapping encodes 64-bit integers as strings."""
     if type(value) is int or isinstance(value, str):
         return int(value)
     if isinstance(value, float) and value.is_integer():
@@ -113,7 +113,7 @@ def _whole(value: object) -> int:
 
 
 def _choice(kind: EnumDescriptor, value: object) -> int:
-    """By number or by name; one that is not known says nothing."""
+    """Parse an enum value by number or by name. An unknown name gives 0 (unspecified)."""
     if isinstance(value, str):
         known = kind.values_by_name.get(value)
         return known.number if known is not None else 0

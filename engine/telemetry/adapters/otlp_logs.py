@@ -1,8 +1,8 @@
-"""OTLP's log records: what each says, how bad that is, and what was thrown (pure).
+"""Conversion of OTLP log records: message, severity and exception. No I/O.
 
-The protocol has a place for each of these, but collectors and bridges of loggers also write them into
-attributes, into a body that is a map, or leave them in the text. So each is looked for wherever it may stand,
-by the names that loggers have for it.
+OTLP has a field for each of these, but collectors and logging bridges also put them in attributes,
+in a map body or in the text. All these locations are searched, using the common loggers' field
+names.
 """
 
 import re
@@ -38,21 +38,21 @@ if TYPE_CHECKING:
 __all__ = ["log_of"]
 
 MOST_UNCLEAR = 64
-"""Lines without a level that are told of, of one request."""
+"""Maximum number of lines without a recognizable level that are reported per request."""
 TRACE_BYTES = 16
 _STACK = "exception.stacktrace"
 _LOOKED_FOR = frozenset(
     (*MESSAGES, *LEVELS, *SYSLOG_LEVELS, *PYTHON_LEVELS, *THROWN, *ERRORS, _STACK)
 )
-"""Attributes of a line that are read."""
+"""The log record attributes that are read."""
 _OUTER = frozenset(
     name[:end] for name in _LOOKED_FOR for end, sign in enumerate(name) if sign == "."
 )
-"""Those that may be maps with such attributes in them."""
+"""Attributes that may be maps containing one of the attributes that are read."""
 _NO_WORDS = frozenset(["true", "false", "<array>", "<bytes>"])
 _SEVERITIES = ((21, "critical"), (17, "error"), (13, "warning"), (9, "info"), (0, "debug"))
 _FIRST_CAUSE = re.compile(
-    # The JVM, .NET; Python prints it before what came of it.
+    # The JVM and .NET print the root cause last; Python prints it first.
     r"(?:^Caused by: |^ ?---> )(?P<last>[^\n]{1,500})"
     r"|^(?P<first>\S[^\n]{0,500})\n\nThe above exception was the direct cause",
     re.MULTILINE,
@@ -65,10 +65,10 @@ def _severity(number: int) -> str:
 
 
 def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) -> list[Record]:
-    """The record of one line; ``reader`` reads those whose text alone tells how bad they are.
+    """Convert one OTLP log record. ``reader`` infers the severity of records that have none.
 
     Raises:
-        Unusable: it lacks its service, a time or words.
+        Unusable: The record has no service, timestamp or message.
     """
     at_ns = row.time_unix_nano or row.observed_time_unix_nano
     told = _said(row.attributes, _LOOKED_FOR)
@@ -85,7 +85,7 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
     else:
         severity = severity_of(row.severity_text) or severity_of(level_in(fields))
     if not severity:
-        # A collector that reads files hands lines on as they stand there, and may call stderr a severity.
+        # A file collector forwards raw lines, and may report "stderr" as the severity.
         line = reader.read(body[:MAX_LINE_BYTES].encode(errors="replace"), at_s)
         severity, body = (line.severity, line.body) if line is not None else ("info", body)
         if reader.is_unclear and thrown:
@@ -101,7 +101,7 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
 
 
 def _thrown(fields: Mapping[str, str], body: str) -> str:
-    """What was thrown, as far as ``body`` does not say it, and what that came of."""
+    """Return the exception and its root cause, omitting what ``body`` already contains."""
     new = {key: it for key, it in fields.items() if it not in body and it not in _NO_WORDS}
     thrown = thrown_in(new)
     stack = fields.get(_STACK, "")[:MAX_LINE_BYTES]
@@ -113,7 +113,7 @@ def _thrown(fields: Mapping[str, str], body: str) -> str:
 
 
 def _words(body: "AnyValue", fields: Mapping[str, str]) -> str:
-    """What a log line says: of a map, which has ``fields``, its message; of a list all of its texts."""
+    """Return a log body as text: a map's message field, or a list's items joined by spaces."""
     if body.WhichOneof("value") == "array_value":
         return " ".join(text_of(value) for value in body.array_value.values[:MAX_LOOKED_AT])
     if body.WhichOneof("value") != "kvlist_value":
@@ -128,15 +128,15 @@ def _said(
     within: str = "",
     nested: int = NESTED,
 ) -> dict[str, str]:
-    """The texts of the first ``pairs`` by their names in small letters; all, or those that are ``wanted``.
+    """Return the first attributes as text by lower-case name, optionally only the ``wanted`` ones.
 
-    Those of a map within are named ``outer.inner``.
+    Attributes of nested maps are named ``outer.inner``.
     """
     found: dict[str, str] = {}
     for pair in pairs[:MAX_LOOKED_AT]:
         name = within + pair.key.lower()
         if wanted is not None and name not in wanted and name not in _OUTER:
-            continue  # Most are neither, and a look at their values takes the longest.
+            continue  # Skip early: most attributes are irrelevant, and reading values is slow.
         if nested and pair.value.WhichOneof("value") == "kvlist_value":
             found |= _said(pair.value.kvlist_value.values, wanted, f"{name}.", nested - 1)
         elif wanted is None or name in wanted:

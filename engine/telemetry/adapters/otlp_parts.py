@@ -1,7 +1,8 @@
-"""How many parts an OTLP request in protobuf may have, counted before it is decoded (pure).
+"""Upper bound on the number of parts in a protobuf OTLP request, before decoding. No I/O.
 
-A part (a span, a point, an attribute, a value) may have two bytes, and takes a hundred in memory: a
-packed kilobyte could cost a machine its memory. Source: Protocol Buffers documentation, "Encoding".
+A part (span, point, attribute or value) can be two bytes on the wire but a hundred in memory, so a
+compressed kilobyte could exhaust a machine's memory. Source: Protocol Buffers documentation,
+"Encoding".
 """
 
 from functools import lru_cache
@@ -11,22 +12,22 @@ from google.protobuf.descriptor import Descriptor
 __all__ = ["most_parts_in"]
 
 _SIZED = 2
-"""Of fields that begin with their size, as all parts do."""
+"""Wire type of length-delimited fields, which all nested messages use."""
 _LAST, _MORE = 0x7F, 0x80
 
 
 def most_parts_in(body: bytes, kind: Descriptor) -> int:
-    """No request of this ``kind`` has more parts than this.
+    """Return an upper bound on the number of nested messages in a request of type ``kind``.
 
-    Each begins with one of ten bytes, which stand elsewhere too: usual ones have a third to a half of it. An
-    exact count would take longer than to read them.
+    Each starts with one of ten tag bytes. These bytes also occur elsewhere, so the true count is
+    typically a third to a half of the result. An exact count would take longer than decoding.
     """
     return len(body) - len(body.translate(None, _first_bytes(kind)))
 
 
 @lru_cache(maxsize=8)
 def _first_bytes(kind: Descriptor) -> bytes:
-    """With what any part of a message of this ``kind`` begins, however deep it stands."""
+    """Return the tag bytes that can start a nested message of ``kind``, at any depth."""
     known, todo, tags = {kind.full_name}, [kind], set[int]()
     while todo:
         for field in todo.pop().fields:

@@ -1,7 +1,7 @@
-"""OTLP metrics to points (pure).
+"""Conversion of OTLP metrics to points. No I/O.
 
 Names follow the OpenTelemetry-to-Prometheus mapping (``_count``, ``_sum``, ``_bucket`` with
-``le``), so that a histogram is the same signal whichever door it came through.
+``le``), so a histogram has the same series names from either source.
 """
 
 import math
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
     from opentelemetry.proto.common.v1.common_pb2 import KeyValue
 
 MAX_ATTRIBUTES = 64
-"""Attributes that may tell points of one metric apart."""
+"""Maximum number of attributes per data point."""
 MAX_ATTRIBUTE = 128
 MAX_BUCKETS = 1_024
-"""Of one histogram; SDKs have sixteen unless they are told otherwise."""
+"""Maximum number of buckets per histogram. SDKs use sixteen by default."""
 _NO_VALUE = metrics_pb2.DATA_POINT_FLAGS_NO_RECORDED_VALUE_MASK
-"""A gap, which a collector sends for every series when a scrape fails: nothing is lost, and nobody is at fault."""
+"""Flag for a gap, which collectors send for every series after a failed scrape. Not an error."""
 
 Whole = (
     metrics_pb2.HistogramDataPoint
@@ -34,14 +34,14 @@ Whole = (
 
 
 class Teller(NamedTuple):
-    """Whose metric it is, and which of its processes and libraries counts."""
+    """The service that a metric belongs to, and the process and library that report it."""
 
     service: str
     source: str
 
 
 def points(teller: Teller, metric: metrics_pb2.Metric) -> Iterator[Callable[[], Iterable[Record]]]:
-    """The points of one metric, each still to be read."""
+    """Yield, for each data point of ``metric``, a function that converts it to records."""
     name, data = metric.name, metric.WhichOneof("data")
     if data == "gauge":
         for row in metric.gauge.data_points:
@@ -92,7 +92,7 @@ def _histogram(
     if not row.bucket_counts:
         return found
     bounds = ["+Inf" if it == math.inf else f"{it:g}" for it in (*row.explicit_bounds, math.inf)]
-    # All buckets of a point are called the same but for their bound.
+    # Bucket series names differ only in the bound, so build the name once.
     place = "\0" * max(map(len, bounds))
     series = series_name(f"{name}_bucket", {**_labels(row.attributes), "le": place})
     at_s, seen = seconds_of(row.time_unix_nano), 0

@@ -1,9 +1,8 @@
-"""OTLP spans to records, by the old and the new semantic conventions (pure).
+"""Conversion of OTLP spans to records, for old and new semantic conventions. No I/O.
 
-What a span says of the call that it is stands in attributes whose names changed when the
-conventions became stable (``net.peer.name`` is ``server.address``, ``http.url`` is ``url.full``,
-``peer.service`` is ``service.peer.name``, and ``rpc.method`` has the service in it).
-SDKs of both kinds are at work, often in one fleet.
+Attribute names changed when the conventions became stable: ``net.peer.name`` became
+``server.address``, ``http.url`` became ``url.full``, ``peer.service`` became ``service.peer.name``,
+and ``rpc.method`` now includes the service. One fleet often has SDKs of both generations.
 """
 
 from functools import lru_cache
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
     from opentelemetry.proto.trace.v1.trace_pb2 import Span as OtlpSpan
 
 MAX_LOOKED_AT = 128
-"""Attributes of a span that are looked at: as many as an SDK sends by default."""
+"""Maximum number of attributes read per span, which is also the SDKs' default limit."""
 MOST_REMEMBERED = 2_048
 _KINDS = {
     trace_pb2.Span.SPAN_KIND_INTERNAL: SpanKind.INTERNAL,
@@ -34,11 +33,11 @@ _KINDS = {
 _CALLERS = frozenset({SpanKind.CLIENT, SpanKind.PRODUCER})
 _URLS = ("url.full", "http.url")
 _HOSTS = ("server.address", "net.peer.name", "http.host", "network.peer.address", "net.peer.ip")
-"""The surest first: where the caller dialled, then where that led."""
+"""Attributes that name the called host: the requested address first, then the resolved one."""
 _PORTS = ("server.port", "net.peer.port", "network.peer.port")
 _OWN_HOSTS = ("server.address", "http.host", "net.host.name")
 _OWN_PORTS = ("server.port", "net.host.port")
-"""What whoever answers says of itself. Its ``peer`` is the caller."""
+"""Attributes with a server span's own port. Its ``peer`` attributes describe the caller."""
 _SYSTEMS = ("db.system.name", "db.system", "messaging.system")
 _HTTP_STATUS = ("http.response.status_code", "http.status_code")
 _RPC_STATUS = (
@@ -58,14 +57,14 @@ _OF_CALLERS, _OF_OTHERS = _OUTCOMES | _PEERS, _OUTCOMES | _OWN
 
 
 Said = tuple[tuple[str, str], ...]
-"""Attributes and their texts."""
+"""Pairs of attribute name and text value."""
 
 
 def span_of(service: str, row: "OtlpSpan") -> list[Record]:
-    """The record of one span.
+    """Convert one OTLP span to a record.
 
     Raises:
-        Unusable: it lacks its service, a time or an id.
+        Unusable: The span has no service, no valid times or no valid IDs.
     """
     lasted_ns = row.end_time_unix_nano - row.start_time_unix_nano
     if not service or not row.start_time_unix_nano or lasted_ns < 0:
@@ -99,10 +98,10 @@ def span_of(service: str, row: "OtlpSpan") -> list[Record]:
     return [span]
 
 
-# Most spans of a fleet say one of few things: each is read once.
+# Most spans repeat a few attribute combinations, so the results are cached.
 @lru_cache(maxsize=MOST_REMEMBERED)
 def _failed(told_by_span: Said) -> bool | None:
-    """By the status of the answer; a browser's HTTP status 0 is none, and its span says the rest."""
+    """Return whether the status attributes show a failure, or None. A browser's status 0 is ignored."""
     told = {
         key.replace(".", "_"): value
         for key, value in told_by_span
@@ -113,7 +112,7 @@ def _failed(told_by_span: Said) -> bool | None:
 
 @lru_cache(maxsize=MOST_REMEMBERED)
 def _whom(told_by_span: Said) -> tuple[str, tuple[str, ...]]:
-    """Whom a caller called: ``host:port``, and every other name that it gives."""
+    """Return the peer of a client span as ``host:port``, and all other names given for it."""
     said = dict(told_by_span)
     addresses = [said[key] for key in _HOSTS if said.get(key)]
     found = [_host_and_port(it) for it in addresses if "://" not in it]
@@ -132,7 +131,7 @@ def _whom(told_by_span: Said) -> tuple[str, tuple[str, ...]]:
 
 @lru_cache(maxsize=MOST_REMEMBERED)
 def _reached(told_by_span: Said) -> str:
-    """Where a server says that it was called: ``host:port``, or the host alone."""
+    """Return the address at which a server span was called: ``host:port``, or only the host."""
     said = dict(told_by_span)
     found = [_host_and_port(said[key]) for key in _OWN_HOSTS if said.get(key)]
     ports = [said[key] for key in _OWN_PORTS if said.get(key)] + [it for _, it in found if it]
@@ -141,18 +140,21 @@ def _reached(told_by_span: Said) -> str:
 
 
 def _registered(target: str) -> str:
-    """The service in ``zookeeper://10.0.0.9:2181/com.shop.Payments:1.0.0``, where Dubbo and gRPC look it up."""
+    """Return the service in a Dubbo or gRPC registry URL.
+
+    An example is ``zookeeper://10.0.0.9:2181/com.shop.Payments:1.0.0``.
+    """
     return target.partition("://")[2].partition("/")[2].partition(":")[0].rpartition(".")[2]
 
 
 def _host_and_port(text: str) -> tuple[str, str]:
-    """``payments:80`` in its parts; an IPv6 address as it is."""
+    """Split ``payments:80`` into host and port. An IPv6 address is not split."""
     host, _, port = text.partition(":")
     return (host, port) if text.count(":") == 1 else (text, "")
 
 
 def _of_url(text: str) -> tuple[str, str]:
-    """Host and port of a URL; nothing of one that is none, and never whose password it holds."""
+    """Return a URL's host and port without credentials, or empty strings if the URL is invalid."""
     try:
         url = urlsplit(text)
         return url.hostname or "", str(url.port or "")

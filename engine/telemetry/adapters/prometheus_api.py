@@ -1,8 +1,8 @@
-"""Range queries to a Prometheus server, or to anything that speaks its HTTP API.
+"""Range queries to Prometheus or any server with a compatible HTTP API.
 
-What is asked is written by the operator; what comes back is data. Each query continues where its
-last answer ended, so that nothing is read twice and a gap in our own asking is filled in, as far
-back as ``MAX_BACK_S``. Source: Prometheus documentation, "HTTP API", ``/api/v1/query_range``.
+The operator writes the queries, and responses are treated as untrusted data. Each query continues
+where its last response ended, so nothing is read twice and gaps are backfilled, up to
+``MAX_BACK_S``. Source: Prometheus documentation, "HTTP API", ``/api/v1/query_range``.
 """
 
 import asyncio
@@ -30,9 +30,9 @@ from engine.url_passwords import mask_url_passwords
 
 MAX_ANSWER_BYTES = 16 << 20
 MAX_VALUES = 1_500_000
-"""Of an answer: 10,000 series of ten minutes, asked for after an outage, at Prometheus' usual fifteen seconds."""
+"""Maximum number of JSON values per response: 10,000 series over ten minutes at 15 s intervals."""
 MAX_BACK_S = 600.0
-"""After an outage at most this much is asked for at once: Prometheus refuses 11,000 points."""
+"""Maximum backfill after an outage. Prometheus rejects queries of 11,000 points or more."""
 REMEDY = "narrow the query, for instance by sum by (service) (…)"
 TIMEOUT_S = 10.0
 REFUSALS = {
@@ -47,7 +47,7 @@ _NO_TENANT = re.compile(rb"no org ?id|x-scope-orgid|no tenant", re.IGNORECASE)
 class _Row(msgspec.Struct):
     metric: dict[str, str]
     values: list[tuple[float, str]] = []
-    """Empty where the series is a native histogram: it has ``histograms`` instead."""
+    """Empty for a native histogram, which has ``histograms`` instead."""
 
 
 class _Data(msgspec.Struct):
@@ -63,11 +63,11 @@ class _Answer(msgspec.Struct):
 
 
 def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
-    """The points in the answer to ``query``, by time; those that are no number are left out.
+    """Parse the response to ``query`` into points sorted by time, skipping non-finite values.
 
     Raises:
-        TooMuch: it holds more than ``MAX_VALUES``.
-        Malformed: the answer is no matrix, or an error of the server's.
+        TooMuch: The response has more than ``MAX_VALUES`` values.
+        Malformed: The response is a server error or is not a matrix.
     """
     try:
         answer = bounded_json.read(body, _Answer, MAX_VALUES)
@@ -90,7 +90,7 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
                     warning = warning or names.environment_warning(found[0].service, row.metric)
             except (Unusable, ValueError) as error:
                 rejected, why = rejected + 1, why or str(error)
-            row.values.clear()  # What was decoded makes room for what becomes of it.
+            row.values.clear()  # Free the decoded values to save memory.
     points.sort(key=lambda point: point.t)
     return Batch(tuple(points), rejected, why, warning=warning)
 
@@ -112,7 +112,7 @@ def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[Point]:
 
 
 class PrometheusQueries:
-    """Asks one server again and again, and puts what it says into ``intake`` (a shell)."""
+    """Polls one Prometheus server and adds the results to ``intake``."""
 
     def __init__(
         self,
@@ -122,9 +122,9 @@ class PrometheusQueries:
         names: ServiceNames | None = None,
         register: SourceRegister | None = None,
     ) -> None:
-        """``register`` is told what comes of each query, and of what names none of the ``names``."""
+        """Create the poller. ``register`` records each query's outcome and any unknown services."""
         self.failures = 0
-        """Questions without a usable answer."""
+        """Number of queries without a usable response."""
         self.last_failure = ""
         self.answers = 0
         self._server = server
@@ -136,10 +136,10 @@ class PrometheusQueries:
             query: register.new(f"Prometheus {query.metric}", every_ms) for query in server.query
         }
         self._asked_to: dict[Query, float] = {}
-        """Up to when each query has been answered."""
+        """For each query, the time up to which results have been received."""
 
     async def run(self) -> None:
-        """Ask once a step, until cancelled."""
+        """Run all queries once per step, until cancelled."""
         timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
         async with aiohttp.ClientSession(
             timeout=timeout, headers=headers_of(self._server)
@@ -150,9 +150,9 @@ class PrometheusQueries:
                 await asyncio.sleep(self._server.step_s)
 
     async def ask(self, session: aiohttp.ClientSession, query: Query) -> None:
-        """Ask ``query`` for everything since its last answer."""
+        """Run ``query`` for the time since its last successful response."""
         step = self._server.step_s
-        # Prometheus evaluates at start, start + step, …: whole steps make answers join up.
+        # Prometheus evaluates at start, start + step, …, so aligned ranges join without gaps.
         end = math.floor(self._clock.unix_ms() / 1_000 / step) * step
         start = max(self._asked_to.get(query, end - step) + step, end - MAX_BACK_S)
         if start > end:
@@ -168,7 +168,7 @@ class PrometheusQueries:
                     why = await refusal_reason(response)
                     raise Malformed(f"{self._server.url} rejected the query: {why}")
                 body = await bounded(response, MAX_ANSWER_BYTES)
-            # The largest answer takes a second.
+            # Parsing the largest response takes a second, so use a thread.
             batch = await asyncio.to_thread(read, body, query, self._names)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
             self.failures += 1
@@ -187,10 +187,10 @@ class PrometheusQueries:
 
 
 def headers_of(server: Server) -> dict[str, str]:
-    """What a server wants to be shown with each question.
+    """Return the tenant and authorization headers for requests to ``server``.
 
     Raises:
-        Malformed: its token file cannot be used.
+        Malformed: The token file cannot be used.
     """
     headers = {"X-Scope-OrgID": server.tenant} if server.tenant else {}
     if server.token_file:
@@ -216,10 +216,10 @@ async def refusal_reason(response: aiohttp.ClientResponse) -> str:
 
 
 async def bounded(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
-    """The body of an answer.
+    """Read and return the response body.
 
     Raises:
-        Malformed: it has more than ``most_bytes``; the rest is not read.
+        Malformed: The body is larger than ``most_bytes``. The rest is not read.
     """
     body = bytearray()
     async for chunk in response.content.iter_any():

@@ -1,8 +1,8 @@
-"""Is the promise to users kept? Each agent asks as one of them, in turn, and believes nobody else (a shell).
+"""Synthetic probe of the user-facing URL. Agents probe in rotation and trust only their own results.
 
-What comes of it is counted like calls from outside, so that whatever judges calls judges the promise too:
-a broken one opens an incident, and none is over while it is broken. Only a page that once answered well can
-get worse: a wrong address opens nothing.
+Results are counted as calls from users, so the normal call analysis applies: a failing probe opens
+an incident and keeps it open. A URL that has never been healthy is treated as a configuration error
+and opens no incident.
 """
 
 import asyncio
@@ -40,12 +40,12 @@ from engine.url_passwords import mask_url_passwords
 __all__ = ["Asked", "PromiseKept", "entry_of"]
 
 ASK_EVERY_S = 2.0
-"""A Prometheus server, which tells of users and is asked by none."""
+"""Polling interval if the probe is a Prometheus query, which puts no load on the site."""
 WITHIN_S = PATIENCE_MS / 1_000
 MAX_ANSWER_BYTES, MAX_VALUES = 64 << 10, 1_000
-"""Of an answer to the query, which should be one number."""
+"""Size limits for the response to the query, which should be a single number."""
 OF_A_QUERY = 20
-"""Requests for which one answer to a query counts: it tells of many."""
+"""Number of requests that one query result counts as, because it summarizes many."""
 
 log = structlog.get_logger()
 
@@ -64,12 +64,12 @@ class _Answer(msgspec.Struct):
 
 
 def entry_of(manifest: Manifest, url: str = "", health: Mapping[str, str] | None = None) -> str:
-    """Whom users ask first: whoever listens at the promise's ``url``, else whom no other service calls."""
+    """Return the user-facing service: the one at the probe's ``url``, or else one without callers."""
     return who_answers_users(manifest, url, health or {})
 
 
 class PromiseKept:
-    """Asks, and tells ``see`` how many were answered."""
+    """Runs the probe and passes cumulative request counts to ``see``."""
 
     def __init__(
         self,
@@ -81,9 +81,9 @@ class PromiseKept:
         register: SourceRegister,
         before: AnsweredBefore | None = None,
     ) -> None:
-        """``promised`` names who answers users, and within how many milliseconds.
+        """Create the probe. ``promised`` is the user-facing service and its latency limit in ms.
 
-        What was kept ``before`` this process began can be broken from its first answer on.
+        A target in ``before`` was healthy before this process started, so its failures count immediately.
         """
         self._asked = asked
         self._before = before or AnsweredBefore()
@@ -99,7 +99,7 @@ class PromiseKept:
         self._is_warned = False
 
     def questions(self) -> list[Question]:
-        """The page, for whoever asks in turn; none where a server is asked instead."""
+        """Return the URL check for the rotation scheduler, or none if the probe is a Prometheus query."""
         asked = self._asked
         if not asked.url:
             return []
@@ -107,7 +107,7 @@ class PromiseKept:
         return [Question(asked.url, {self._service}, self._hear, asked.host, promise, self._trust)]
 
     async def run(self) -> None:
-        """Ask until cancelled; a page as the only one who does."""
+        """Run the probe until cancelled, without sharing it with other agents."""
         await asyncio.sleep(self._phase_ms / 1_000)
         if self._asked.url:
             await InTurn(self.questions(), Place(), self._clock).run()
@@ -123,7 +123,7 @@ class PromiseKept:
                 await asyncio.sleep(max(0.1, ASK_EVERY_S - took_s))
 
     async def ask(self, session: aiohttp.ClientSession) -> None:
-        """Ask once."""
+        """Run the probe once."""
         if self._asked.url:
             began_ns = self._clock.monotonic_ns()
             said = await probe(session, self._asked.url, self._asked.host, self._trust)
@@ -133,12 +133,12 @@ class PromiseKept:
         try:
             bad = await self._failing(session)
         except Malformed as error:
-            self._source.fail(str(error))  # Nobody knows: that is no broken promise.
+            self._source.fail(str(error))  # A failed query is not a failed probe.
             return
         self._count(OF_A_QUERY, bad, 0, self._clock.unix_ms(), "all requests fail")
 
     def _hear(self, heard: tuple[Heard, ...], said: Said) -> None:
-        """Count what came of a page, oldest first."""
+        """Count the results of the URL check, oldest first."""
         now_ms, url = self._clock.unix_ms(), self._asked.url
         # Earlier releases recorded a redirect as a good answer, without requesting its target.
         followed = f"{url} with redirects"
@@ -177,7 +177,7 @@ class PromiseKept:
                 self._source.fail(f"it was never kept since we ask: {why}")
                 self._see(Missed(at_ms, unkept(self._service)))
                 return
-            # What is counted from now on is counted from here.
+            # Emit a zero reading as the starting point of the counters.
             self._see(LinkSeen(at_ms - 1, USERS, self._service, 0, 0, 0, 0))
         self._requests += count
         self._errors += bad
@@ -185,15 +185,15 @@ class PromiseKept:
             self._late += not bad and took_ms > self._latency_ms
             self._busy_ms += took_ms
         self._source.spoke(at_ms)
-        self._told_ms = max(at_ms, self._told_ms + 1)  # Two answers of one moment are two readings.
+        self._told_ms = max(at_ms, self._told_ms + 1)  # Keep timestamps distinct.
         counted = (self._requests, self._errors, self._late, self._busy_ms)
         self._see(LinkSeen(self._told_ms, USERS, self._service, *counted, reason=reason))
 
     async def _failing(self, session: aiohttp.ClientSession) -> int:
-        """How many of ``OF_A_QUERY`` requests fail, by the server's word.
+        """Query Prometheus and return how many of ``OF_A_QUERY`` requests are failing.
 
         Raises:
-            Malformed: it gives no share.
+            Malformed: The query fails or does not return one ratio between 0 and 1.
         """
         server, query = self._asked.server, self._asked.query
         assert server is not None
@@ -210,7 +210,7 @@ class PromiseKept:
             raise Malformed(f"{query}: {why}")
         share = float(found[0].value[1])
         if math.isnan(share):
-            share = 0.0  # Nobody asked for anything: 0 of 0.
+            share = 0.0  # No traffic: 0 of 0.
         if not 0 <= share <= 1:
             raise Malformed(f"{query}: {share:g} is no share of requests that fail, 0 to 1")
         return round(share * OF_A_QUERY)

@@ -1,7 +1,7 @@
-"""One request of a sender as it came, and what it holds (pure).
+"""A raw ingest request and its parsing. No I/O.
 
-It is kept packed and unread until somebody wants to know: so it can be copied to every agent, and each
-unpacks, decodes and judges it for itself.
+A request stays compressed and unparsed until it is needed. It can therefore be copied to every
+agent, and each agent parses and validates it independently.
 """
 
 import zlib
@@ -15,25 +15,25 @@ from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.service_names import ServiceNames
 
 MAX_BODY_BYTES = 4 << 20
-"""Of a request, packed."""
+"""Maximum size of a request body before decompression."""
 MAX_UNPACKED_BYTES = 16 << 20
-"""Of the same, unpacked: a small bomb stays a small bomb."""
+"""Maximum size of a request body after decompression. Protects against compression bombs."""
 USUAL_PARTS = 256
-"""Of a record, as ``otlp.most_parts_in`` counts them: a span with thirty attributes has 160."""
+"""Allowance of parts per record (see ``otlp.most_parts_in``). A span with 30 attributes has 160."""
 USUAL_BYTES = 8_192
 PARTS_A_RECORD = 32
-"""Parts beyond the usual that take as long to read as a record."""
+"""Number of extra parts that take as long to parse as one record."""
 GZIP_WINDOW = 16 + zlib.MAX_WBITS
 ALERTS = "/alertmanager"
 SIGNALS = {f"/v1/{signal}": signal for signal in otlp.Signal}
 PATHS = (*SIGNALS, ALERTS)
-"""Where there are doors."""
+"""The URL paths of the ingest endpoint."""
 WINDOWS = {"identity": 0, "gzip": GZIP_WINDOW, "deflate": zlib.MAX_WBITS}
-"""How ``zlib`` unpacks what is packed so; 0 for not at all."""
+"""The ``zlib`` window setting for each Content-Encoding. 0 means uncompressed."""
 
 
 class TurnedAway(Exception):
-    """The request is refused, with a status of HTTP and one sentence for its sender."""
+    """An ingest request was rejected. Carries the HTTP status and a message for the sender."""
 
     def __init__(self, status: int, why: str) -> None:
         super().__init__(why)
@@ -42,27 +42,27 @@ class TurnedAway(Exception):
 
 
 class SentRequest(msgspec.Struct, frozen=True, array_like=True):
-    """What somebody sent to one of the ``PATHS``."""
+    """An unparsed request to one of the ``PATHS``."""
 
     path: str
     json: bool
-    """Protobuf otherwise."""
+    """Whether the body is JSON instead of protobuf."""
     encoding: str
-    """One of the ``WINDOWS``."""
+    """The Content-Encoding, a key of ``WINDOWS``."""
     body: bytes
-    """As it came."""
+    """The body as it was received."""
 
     @property
     def is_alert(self) -> bool:
-        """Whether it tells of alerts, of which none may be lost."""
+        """Whether the request contains alerts, which must never be dropped."""
         return self.path == ALERTS
 
 
 def read(sent: SentRequest, names: ServiceNames | None) -> Batch:
-    """The records in ``sent``; with the ``names`` of a manifest, without what it does not name.
+    """Parse a request into records. With ``names``, alerts and logs of unknown services are rejected.
 
     Raises:
-        TurnedAway: it is damaged, too large, or no such request.
+        TurnedAway: The request is corrupt, too large or invalid.
     """
     window = WINDOWS[sent.encoding]
     body = unpacked(sent.body, window) if window else sent.body
@@ -80,17 +80,18 @@ def read(sent: SentRequest, names: ServiceNames | None) -> Batch:
 
 
 def _weight(records: int, parts: int, size: int) -> int:
-    """How many usual records take as long to read as a request with so many records, parts and bytes."""
+    """Estimate the cost of parsing a request, as an equivalent number of typical records."""
     more_parts = max(0, parts - USUAL_PARTS * records) // PARTS_A_RECORD
     more_bytes = max(0, size - USUAL_BYTES * records) // USUAL_BYTES
     return records + more_parts + more_bytes
 
 
 def unpacked(packed: bytes, window: int) -> bytes:
-    """``packed`` unpacked, at most ``MAX_UNPACKED_BYTES`` of it.
+    """Decompress a request body.
 
     Raises:
-        TurnedAway: it is larger, damaged, or packed in another way.
+        TurnedAway: The result exceeds ``MAX_UNPACKED_BYTES``, or the body is corrupt or uses
+            another encoding.
     """
     unpacker = zlib.decompressobj(window)
     try:
@@ -107,9 +108,9 @@ def unpacked(packed: bytes, window: int) -> bytes:
 
 
 def _known(batch: Batch, names: ServiceNames | None) -> Batch:
-    """``batch`` without the log lines of services that the manifest does not name.
+    """Return ``batch`` without the log lines of services that are not in the manifest.
 
-    Metrics and spans of others stay: they tell of calls to the fleet.
+    Their metrics and spans are kept, because these describe calls to the fleet.
     """
     if names is None:
         return batch

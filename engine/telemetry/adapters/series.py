@@ -1,22 +1,22 @@
-"""How a series is called, whichever door it comes in by (pure)."""
+"""Canonical series names, the same for all metric sources. No I/O."""
 
 import zlib
 
 from engine.telemetry.records import MAX_SERIES
 
 LONG = 32
-"""Characters of a label's value that stay as they are where a name is too long."""
+"""If a series name is too long, label values longer than this are shortened."""
 
 
 class Unusable(ValueError):
-    """One record says nothing that can be used; the others of its request may."""
+    """One record is invalid. The other records in its request can still be used."""
 
 
 def series_name(name: str, labels: dict[str, str]) -> str:
-    """``name{a="b",c="d"}`` with the labels in order: one text for one series.
+    """Return the canonical name ``name{a="b",c="d"}``, with sorted labels.
 
     Raises:
-        Unusable: it is longer than a name may be.
+        Unusable: The name is longer than ``MAX_SERIES``, even with shortened label values.
     """
     text = _written(name, labels)
     if len(text) > MAX_SERIES:
@@ -36,7 +36,7 @@ def _written(name: str, labels: dict[str, str]) -> str:
 
 
 def _shortened(value: str) -> str:
-    """A long value by its beginning and a checksum, so that two series stay two."""
+    """Shorten a long value to a prefix and a checksum, so that different series stay distinct."""
     if len(value) <= LONG:
         return value
     return f"{value[: LONG - 9]}~{zlib.crc32(value.encode()):08x}"

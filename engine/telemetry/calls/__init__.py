@@ -1,1 +1,1 @@
-"""Calls between services, counted from the spans and metrics that a fleet of one's own tells of."""
+"""Counting of calls between services, from the spans and metrics of a user's fleet."""

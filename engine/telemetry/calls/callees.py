@@ -1,8 +1,8 @@
-"""Who was called, and by whom, where only one side of a call tells of it (pure).
+"""Inference of the missing side of a call that only one side reports. No I/O.
 
-A call whose both sides are told needs none of this. A dead callee, a database or an uninstrumented
-service tells nothing: its address is known from earlier calls, or its name is. And a service that
-is asked by a browser or a proxy has no caller that tells: the manifest says who that can be.
+A callee that is down, a database or an uninstrumented service reports nothing. It is identified by
+its name, or by an address learned from earlier calls. If a browser or proxy is the caller, the
+caller is taken from the manifest.
 """
 
 from collections import OrderedDict
@@ -14,27 +14,27 @@ from engine.vocabulary import ServiceName
 
 MAX_ADDRESSES = 10_000
 SHARED_MS = 60_000
-"""An address behind which two services answered within this time is a proxy's: it tells nothing."""
+"""An address at which two services responded within this time is a proxy and is not used."""
 _KINDS = {
     "postgresql": "postgres",
     "postgres": "postgres",
     "redis": "redis",
     "valkey": "redis",
 }
-"""``db.system`` as the manifest calls the kinds of its services."""
+"""Maps ``db.system`` values to the manifest's service kinds."""
 
 
 class _Behind(NamedTuple):
-    """Who answers at an address."""
+    """The service that last responded at an address."""
 
     service: ServiceName
     at_ms: int
     other_ms: int
-    """When somebody else last did."""
+    """The last time that a different service responded there."""
 
 
 class Callees:
-    """The services that callers mean, and the callers that services have."""
+    """Resolves peer addresses to services, and finds the likely caller of a service."""
 
     def __init__(self, manifest: Manifest, names: ServiceNames) -> None:
         self._names = names
@@ -54,10 +54,10 @@ class Callees:
         }
 
     def learn(self, caller: str, peer: str, callee: ServiceName, now_ms: int) -> None:
-        """Remember that ``callee`` answered where ``caller`` called ``peer``."""
+        """Record that ``callee`` responded when ``caller`` called the address ``peer``."""
         if ("", peer) not in self._behind:
             self._names.note_host(_host_of(peer), callee)
-        # What 127.0.0.1:5001 is depends on who asks; anybody's word is the second best.
+        # An address such as 127.0.0.1:5001 depends on the caller; the shared entry is a fallback.
         for key in ((caller, peer), ("", peer)):
             known = self._behind.get(key)
             if known is None:
@@ -74,7 +74,7 @@ class Callees:
     def find(
         self, caller: str, peer: str, names: tuple[str, ...], now_ms: int
     ) -> ServiceName | None:
-        """Whom ``caller`` means by an address and names; None where that is nobody's, or two's."""
+        """Return the service that ``caller`` means by an address or names; None if unknown or ambiguous."""
         for key in ((caller, peer), ("", peer)) if peer else ():
             known = self._behind.get(key)
             if known is not None and now_ms - known.other_ms >= SHARED_MS:
@@ -89,16 +89,16 @@ class Callees:
         return found if found != caller else None
 
     def _store(self, caller: str, kind: str) -> ServiceName | None:
-        """The caller's only callee of a kind of database: two cannot be told apart by it."""
+        """Return the caller's database of type ``kind``, or None unless there is exactly one."""
         of_kind = self._of_kind.get((caller, kind), [])
         return of_kind[0] if len(of_kind) == 1 else None
 
     def caller_from_outside(self, callee: str) -> str:
-        """Who makes a call that no caller tells of; empty where the manifest leaves it open."""
+        """Return the likely caller of a call without a client span, or "" if the manifest is ambiguous."""
         return self._outside_caller.get(callee, "") or self.only_caller(callee)
 
     def only_caller(self, callee: str) -> str:
-        """The one caller that ``callee`` has in the manifest; empty where there are more or none."""
+        """Return the only caller of ``callee`` in the manifest, or "" unless there is exactly one."""
         return self._only_caller.get(callee, "")
 
 

@@ -1,8 +1,8 @@
-"""Calls between services from the metrics that count them, sample by sample (pure).
+"""Counting of calls between services from request metrics. No I/O.
 
-What a counter grew by between two samples is played out over one period of its source, from when it
-comes: so nothing stands still while the next sample is awaited, whatever period a source has and
-however far its clock is off.
+A counter's increase between two samples is spread over one sampling period, starting at its
+arrival. The counts therefore keep moving between samples, whatever the source's period or clock
+offset.
 """
 
 from collections import deque
@@ -25,19 +25,19 @@ from engine.telemetry.service_names import ServiceNames
 from engine.vocabulary import ServiceName
 
 MAX_SERIES = 100_000
-"""Series, and sources, that are followed; when there are more, those that have ended go."""
+"""Maximum number of series, and of sources, tracked. At the limit, inactive ones are dropped."""
 ENDED_MS = 900_000
 MAX_READ = 200_000
-"""Texts of series remembered with what they mean."""
+"""Maximum number of parsed series names in the cache."""
 SILENT_PERIODS = 3
 LEAST_PERIOD_MS = 1_000
 SLACK_MS = 500
-"""And a tenth of the period, at most ``MOST_SLACK_MS``: no source is quite regular."""
+"""Allowance for jitter. A tenth of the period is added, up to ``MOST_SLACK_MS`` in total."""
 MOST_SLACK_MS = 2_000
 
 
 class Source(Pulse):
-    """One metric of one process: its series are sampled together, more or less regularly."""
+    """The sampling schedule of one metric of one process, whose series are sampled together."""
 
     __slots__ = ("begin_ms", "end_ms", "heard_ms", "newest_ms", "period_ms", "reaches")
 
@@ -46,14 +46,14 @@ class Source(Pulse):
         self.newest_ms = at_ms
         self.heard_ms = now_ms
         self.period_ms = 0
-        """Between its samples; 0 before the second one."""
+        """Interval between samples, or 0 before the second sample."""
         self.begin_ms = self.end_ms = now_ms
-        """Over which time the newest sample is played out."""
+        """The interval over which the latest sample's increase is spread."""
         self.reaches: deque[int] = deque(maxlen=8)
-        """How old the newest sample was each time when another one came."""
+        """For recent samples, the age of the previous sample when each one arrived."""
 
     def sampled(self, at_ms: int, now_ms: int) -> None:
-        """Take note of a sample; all series of a source have the same ones."""
+        """Record a sample time. All series of a source share the same sample times."""
         if at_ms <= self.newest_ms:
             return
         passed_ms = max(LEAST_PERIOD_MS, at_ms - self.newest_ms)
@@ -68,7 +68,7 @@ class Source(Pulse):
         self.until_ms = now_ms + SILENT_PERIODS * self.period_ms
 
     def _follow(self) -> None:
-        """Keep the lag just above what it takes to have the next sample in time."""
+        """Keep the lag just large enough for the next sample to arrive in time."""
         needed_ms = max(self.reaches)
         slack_ms = min(MOST_SLACK_MS, SLACK_MS + self.period_ms // 10)
         if not needed_ms <= self.lag_ms <= needed_ms + 2 * slack_ms:
@@ -76,23 +76,23 @@ class Source(Pulse):
 
 
 class _Series(NamedTuple):
-    """What a series counts."""
+    """The parsed meaning of one request metric series."""
 
     told: CallSeries
     failed: bool | None
     bound_ms: float
-    """Of a bucket: calls up to this long are in it."""
+    """For a histogram bucket, its upper bound on the duration."""
     source: tuple[str, ...]
-    """Tells its source from others, beside the service."""
+    """Identifies the series' source within its service."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether it is the bucket that holds every call."""
+        """Whether this is the ``+Inf`` bucket, which counts every call."""
         return self.told.part is Part.BUCKET and self.bound_ms == inf
 
 
 class MetricCalls:
-    """Follows every series that counts calls, and lets the links' counters grow."""
+    """Tracks all request metric series and updates the counters of each link."""
 
     def __init__(
         self,
@@ -101,11 +101,11 @@ class MetricCalls:
         latency_ms: int,
         link: Callable[[str, ServiceName], LinkCounters],
     ) -> None:
-        """A call is late after ``latency_ms``; ``link`` gives the counters of a caller and callee."""
+        """Create the tracker. Calls over ``latency_ms`` are slow; ``link`` returns a link's counters."""
         self.unknown = 0
-        """Samples about services that the manifest does not name."""
+        """Number of samples about services that are not in the manifest."""
         self.dropped = 0
-        """Samples of series beyond the most that are followed."""
+        """Number of samples dropped because of ``MAX_SERIES``."""
         self._names = names
         self._callees = callees
         self._latency_ms = latency_ms
@@ -113,12 +113,12 @@ class MetricCalls:
         self._read: dict[str, _Series | None] = {}
         self._sources: dict[tuple[str, ...], Source] = {}
         self._last: dict[tuple[str, str, str], tuple[float, int]] = {}
-        """By service, series and source: its last value, and when that came."""
+        """The last value and its arrival time, by service, series and source."""
         self._bounds: dict[tuple[str, str], float] = {}
-        """By service and metric, the first bucket that holds every call in time."""
+        """The smallest bucket bound at or above the latency limit, by service and metric."""
 
     def take(self, points: Sequence[Point], now_ms: int) -> None:
-        """Take in what came since the last time."""
+        """Process the points received since the last call."""
         known = [(point, series) for point in points if (series := self._series(point))]
         for point, series in known:
             if self._latency_ms <= series.bound_ms < inf:
@@ -128,7 +128,7 @@ class MetricCalls:
             self._sample(point, series, now_ms)
 
     def _series(self, point: Point) -> _Series | None:
-        """What a point's series counts; None where that is no calls."""
+        """Return the meaning of a point's series, or None if it does not count calls."""
         if point.kind is Kind.GAUGE:
             return None
         if point.metric not in self._read:
@@ -153,7 +153,7 @@ class MetricCalls:
             return
         counters, begin_ms, end_ms = self._link(*link), source.begin_ms, source.end_ms
         if told.part is Part.CALLS or series.is_whole:
-            # Who says how calls went is believed before who only counts them.
+            # Prefer series with a status label to those that only count calls.
             who = (told.side, series.failed is None, told.place, series.is_whole)
             bad = more if series.failed else 0.0
             counters.outcomes.track(who, source).grow(more, bad, begin_ms, end_ms)
@@ -165,7 +165,7 @@ class MetricCalls:
         track.grow(late, busy_ms, begin_ms, end_ms)
 
     def _source(self, point: Point, series: _Series, now_ms: int) -> Source | None:
-        """Who sampled ``point``; None where there are too many."""
+        """Return the source that sampled ``point``, or None if there are too many sources."""
         key, at_ms = (point.service, point.source, *series.source), round(point.t * 1_000)
         source = self._sources.get(key)
         if source is None:
@@ -176,7 +176,7 @@ class MetricCalls:
         return source
 
     def _increase(self, point: Point, series: _Series, source: Source, now_ms: int) -> float | None:
-        """By how much a series grew; None while nobody can say since when."""
+        """Return a series' increase since its last sample, or None if the interval is unknown."""
         if point.kind is Kind.DELTA:
             return max(0.0, point.value) if source.period_ms else None
         key = (point.service, point.metric, point.source)
@@ -185,16 +185,16 @@ class MetricCalls:
             return None
         self._last[key] = (point.value, now_ms)
         if last is None:
-            # The first failure of a service that is watched begins a series: it counts from 0.
+            # A new series of a known source, such as its first error, counts from 0.
             return point.value if source.period_ms else None
         if point.value >= last[0]:
             return point.value - last[0]
-        # A process that starts again counts from 0. A sum over processes falls when one of them
-        # goes, and what is left of it is old.
+        # A restarted process counts from 0. A sum over processes drops when one exits, but the
+        # remainder was already counted.
         return point.value if point.source or len(series.source) > 1 else 0.0
 
     def _has_room(self, kept: Sized, now_ms: int) -> bool:
-        """Whether one more may be followed, once those that have ended are forgotten."""
+        """Check whether ``kept`` has room for another entry, after dropping inactive ones if needed."""
         if len(kept) < MAX_SERIES:
             return True
         over_ms = now_ms - ENDED_MS
@@ -206,7 +206,7 @@ class MetricCalls:
         return len(kept) < MAX_SERIES
 
     def _ends(self, point: Point, told: CallSeries, now_ms: int) -> tuple[str, ServiceName] | None:
-        """Who calls whom; None where the manifest names no such callee."""
+        """Return a series' caller and callee, or None if the callee is not in the manifest."""
         labels, service = told.labels, self._names.match(point.service)
         if told.name.startswith("istio_"):
             callee = self._names.match_host(first(labels, metric_dialects.DESTINATIONS)) or service
@@ -232,7 +232,7 @@ def _meaning(text: str, told: CallSeries) -> _Series:
     except ValueError:
         bound_ms = -1.0
     replica = [told.labels[key] for key in metric_dialects.REPLICAS if key in told.labels]
-    # Parts of a metric may be asked for one by one, each at its own moment.
+    # The parts of a metric may be queried separately, at different times.
     return _Series(told, failed(told.labels), bound_ms, (text.partition("{")[0], *replica))
 
 

@@ -1,8 +1,8 @@
-"""Calls between services from the spans that tell of them, however late and mixed they come (pure).
+"""Counting of calls between services from spans that arrive late and out of order. No I/O.
 
-A call is told by its caller's client span, by its callee's server span, or by both; it counts once,
-when both have had time to come. SDKs send spans in batches, so each waits for a while after its end
-(``engine.telemetry.calls.lateness``). What comes later still counts when it comes.
+A call may have a client span, a server span or both, and is counted once. SDKs send spans in
+batches, so each span is held for a while after its end (``engine.telemetry.calls.lateness``). A
+span that arrives even later is counted on arrival.
 """
 
 import heapq
@@ -17,17 +17,17 @@ from engine.telemetry.service_names import ServiceNames
 from engine.vocabulary import ServiceName
 
 KEPT_MS = 30_000
-"""How long a span is remembered for relatives that come later."""
+"""How long a span is kept in case its parent or child arrives later."""
 MAX_KEPT = 200_000
 _CALLS = frozenset({SpanKind.CLIENT, SpanKind.PRODUCER})
 _ANSWERS = frozenset({SpanKind.SERVER, SpanKind.CONSUMER})
 
 Key = tuple[str, str]
-"""Trace and span."""
+"""A (trace ID, span ID) pair."""
 
 
 class Call(NamedTuple):
-    """One call of one service by another."""
+    """One call from one service to another."""
 
     caller: str
     callee: ServiceName
@@ -37,7 +37,7 @@ class Call(NamedTuple):
 
 
 class _Kept:
-    """A span while its relatives may come."""
+    """A span that is kept while its parent or child may still arrive."""
 
     __slots__ = ("arrived_ms", "is_lost", "service", "span")
 
@@ -46,30 +46,30 @@ class _Kept:
         self.service = service
         self.arrived_ms = arrived_ms
         self.is_lost = False
-        """Whether it called somebody of whom nothing was known when its time came."""
+        """Whether the span's callee was unknown when the span was processed."""
 
 
 class SpanCalls:
-    """Joins spans to calls; see the module's docstring."""
+    """Joins client and server spans into calls, counting each call once."""
 
     def __init__(self, names: ServiceNames, callees: Callees) -> None:
         self.unknown = 0
-        """Spans of services, and calls to some, that the manifest does not name."""
+        """Number of spans from, and calls to, services that are not in the manifest."""
         self.dropped = 0
-        """Spans forgotten before their time because there were too many."""
+        """Number of spans dropped early because the buffer was full."""
         self.lateness = Lateness()
-        """How long is waited for spans."""
+        """The adaptive waiting time for late spans."""
         self._names = names
         self._callees = callees
         self._kept: OrderedDict[Key, _Kept] = OrderedDict()
         self._below: dict[Key, ServiceName] = {}
-        """Who answered a span, or made the call that it stands around: its child's service."""
+        """The service of each span's child span."""
         self._ended: list[tuple[int, int, _Kept]] = []
-        """Those whose time has not come, by their end."""
+        """Heap of the spans that are not yet due, ordered by end time."""
         self._count = 0
 
     def add(self, span: Span, now_ms: int) -> None:
-        """Take one span in, in any order."""
+        """Add one span. Spans may arrive in any order."""
         service = self._names.match(span.service)
         if service is None:
             self.unknown += 1
@@ -77,19 +77,19 @@ class SpanCalls:
         kept = _Kept(span, service, now_ms)
         key = (span.trace_id, span.span_id)
         if key in self._kept:
-            return  # An exporter that got no answer sends its batch again.
+            return  # Duplicate: an exporter resends its batch if it gets no response.
         self._kept[key] = kept
         if span.parent_id and (span.kind in _CALLS or span.kind in _ANSWERS):
             self._below[span.trace_id, span.parent_id] = service
         if span.kind is not SpanKind.INTERNAL:
             self._count += 1
-            # A clock that is ahead may not hold its spans back.
+            # Clamp the end time, so that a fast sender clock does not delay the span.
             end_ms = min(round(span.end_s * 1_000), now_ms)
             self.lateness.hear(now_ms - end_ms)
             heapq.heappush(self._ended, (end_ms, self._count, kept))
 
     def due(self, now_ms: int) -> Iterator[Call]:
-        """The calls that have been waited for long enough, and older ones that have just come."""
+        """Yield the calls whose waiting time has passed, including those from late spans."""
         self.lateness.pass_to(now_ms)
         over_ms = now_ms - self.lateness.wait_ms
         while self._ended and self._ended[0][0] <= over_ms:
@@ -100,11 +100,11 @@ class SpanCalls:
         self._forget(now_ms)
 
     def _made(self, kept: _Kept, now_ms: int) -> Call | None:
-        """The call that a client's span is."""
+        """Return the call that a client span represents, or None."""
         span, caller = kept.span, kept.service
         callee = self._below.get((span.trace_id, span.span_id))
         if callee == caller:
-            return None  # A library that calls by another one: the inner span is the call.
+            return None  # Nested client libraries: the inner span is the real call.
         if callee is not None:
             if span.peer:
                 self._callees.learn(caller, span.peer, callee, now_ms)
@@ -117,12 +117,12 @@ class SpanCalls:
         return _call(caller, callee, span, is_told_by_caller=True)
 
     def _answered(self, kept: _Kept) -> Call | None:
-        """The call that a server's span answered, where no client's span tells of it."""
+        """Return the call that a server span represents, unless a client span already counts it."""
         span, callee = kept.span, kept.service
         parent = self._kept.get((span.trace_id, span.parent_id)) if span.parent_id else None
         if parent is None:
             if span.parent_id and span.kind not in _ANSWERS:
-                return None  # Work of its own service, most likely.
+                return None  # Most likely internal work of the same service.
             caller = self._callees.caller_from_outside(callee)
             return _call(caller, callee, span, is_told_by_caller=False)
         if parent.service == callee:

@@ -1,27 +1,27 @@
-"""How late spans come, and so how long to wait for them (pure).
+"""Adaptive waiting time for spans that arrive late. No I/O.
 
-The SDKs of OpenTelemetry flush every 5 s by default: Python, Java and Go by a steady clock, Node 5 s
-after the first span of a batch. Then come the export itself and a collector's batch (0.2 s). So 6 s
-are enough for most fleets; one with slower batches, or a clock that is behind, is waited for longer.
+OpenTelemetry SDKs flush every 5 s by default: Python, Java and Go on a fixed schedule, and Node 5 s
+after a batch's first span. The export and a collector's batching (0.2 s) add to that. A wait of 6 s
+suits most fleets, and it grows for slower batches or a clock that is behind.
 """
 
 from collections import deque
 
 LEAST_MS = 6_000
 MOST_MS = 20_000
-"""What comes later than this is not waited for."""
+"""Maximum waiting time. Spans that arrive later do not extend the wait."""
 SLACK_MS = 500
 LOOK_MS = 15_000
 LOOKS = 20
-"""So many looks are remembered: after five minutes without late spans the wait is short again."""
+"""Number of intervals remembered. After five minutes without late spans the wait shrinks again."""
 LATE_SHARE = 0.1
-"""Fewer late ones than this are hiccups."""
+"""The wait grows only if more than this share of spans is late."""
 PACE = 0.2
-"""The wait changes by so much of the time that passes: counters slow down and never stand still."""
+"""Maximum change of the wait per unit of elapsed time, so that counters slow down but never stop."""
 
 
 class Lateness:
-    """The wait for spans, which follows the batches in which they come."""
+    """The time to wait for related spans, adapted to their observed delay."""
 
     def __init__(self) -> None:
         self._wait_ms = float(LEAST_MS)
@@ -32,18 +32,18 @@ class Lateness:
 
     @property
     def wait_ms(self) -> int:
-        """From the end of a span to the moment at which its relatives should have come."""
+        """Time after a span's end by which its parent and children should have arrived."""
         return round(self._wait_ms)
 
     def hear(self, late_ms: int) -> None:
-        """Take note that a span came ``late_ms`` after its end."""
+        """Record that a span arrived ``late_ms`` after its end."""
         self._heard += 1
         if LEAST_MS < late_ms <= MOST_MS - SLACK_MS:
             self._late += 1
             self._worst_ms = max(self._worst_ms, late_ms)
 
     def pass_to(self, now_ms: int) -> None:
-        """Let time pass."""
+        """Advance the clock to ``now_ms`` and adjust the waiting time."""
         if self._looked_ms is None:
             self._looked_ms = self._now_ms = now_ms
         if now_ms - self._looked_ms >= LOOK_MS:

@@ -1,7 +1,7 @@
-"""Readings of every link of a fleet that has no proxies, from the spans and metrics it has (pure).
+"""Per-link request counters derived from spans and metrics, for fleets without proxies. No I/O.
 
-Detection and diagnosis look at a link's counters second by second. Here they are made from what
-people's services tell anyway; whoever reads them cannot tell the difference, but for ``lag_ms``.
+Detection and diagnosis read each link's counters every second. These counters look the same as a
+proxy's, except that they are delayed by ``lag_ms``.
 """
 
 from engine.cluster.fleet_manifest import Manifest
@@ -20,13 +20,13 @@ from engine.telemetry.service_names import ServiceNames
 from engine.vocabulary import ServiceName
 
 SPANS_SILENT_MS = 30_000
-"""Without a span of anybody for this long, spans say nothing about now."""
+"""Counts from spans become stale if no span arrives for this long."""
 MAX_WAITING = 200_000
-"""Records between two readings."""
+"""Maximum number of records buffered between two readings."""
 
 
 class CallMeter:
-    """Counts the calls of a fleet; feed it everything, and read it about four times a second."""
+    """Counts a fleet's calls. Pass it all spans and points, and read it about four times per second."""
 
     def __init__(self, manifest: Manifest, names: ServiceNames | None = None) -> None:
         names = names or ServiceNames.of(manifest.service)
@@ -42,23 +42,23 @@ class CallMeter:
 
     @property
     def unknown(self) -> int:
-        """Spans, calls and samples of services that the manifest does not name."""
+        """Number of spans, calls and samples of services that are not in the manifest."""
         return self._spans.unknown + self._metrics.unknown
 
     @property
     def dropped(self) -> int:
-        """Spans and samples that were too many."""
+        """Number of spans and samples dropped because of size limits."""
         return self._overflowed + self._spans.dropped + self._metrics.dropped
 
     def take(self, record: Span | Point) -> None:
-        """Take one record in; it counts with the next reading."""
+        """Buffer one record until the next reading."""
         if len(self._waiting) >= MAX_WAITING:
             self._overflowed += 1
         else:
             self._waiting.append(record)
 
     def readings(self, now_ms: int) -> list[LinkSeen]:
-        """The counters of every link that somebody tells of, once a second; else nothing."""
+        """Process the buffered records and, once per second, return the counters of all active links."""
         waiting, self._waiting = self._waiting, []
         for record in waiting:
             if isinstance(record, Span):
@@ -78,7 +78,7 @@ class CallMeter:
             if seen is not None:
                 found.append((seen, link.is_counted_by_metrics))
                 named.update({seen.callee} if seen.caller else ())
-        # What a service counts, whoever calls, is told once more where its callers are known.
+        # Drop a service's own total if per-caller counts exist, because it would count calls twice.
         return [
             seen
             for seen, by_metrics in found

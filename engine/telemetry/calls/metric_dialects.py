@@ -1,8 +1,8 @@
-"""The metrics in which people's services count their calls: a table, and how to read a series (pure).
+"""Table of the known request metrics, and a parser for their series names. No I/O.
 
-One line of ``DIALECTS`` is one more library that is understood. Names are compared with ``_`` for
-``.``, and without what Prometheus adds at the end: ``http.server.request.duration`` is
-``http_server_request_duration_seconds_count`` is ``http_server_request_duration``.
+Each entry in ``DIALECTS`` adds support for one metric. Names are compared with dots replaced by
+underscores and without Prometheus suffixes. Both ``http.server.request.duration`` and
+``http_server_request_duration_seconds_count`` match ``http_server_request_duration``.
 """
 
 import re
@@ -16,22 +16,22 @@ S = 1_000.0
 
 
 class Side(IntEnum):
-    """Who counts: the smaller, the surer."""
+    """The side of a call that reports a metric. Lower values are more reliable."""
 
     CALLER = CALLER_METRICS
     CALLEE = CALLEE_METRICS
 
 
 class Dialect(NamedTuple):
-    """One name under which calls are counted."""
+    """The properties of one known request metric."""
 
     side: Side
     to_ms: float = S
-    """Milliseconds in one of its unit, where its name does not end with the unit."""
+    """Milliseconds per unit of the metric, used if its name has no unit suffix."""
 
 
 DIALECTS = {
-    # OpenTelemetry semantic conventions: stable, then as they were until 2023.
+    # OpenTelemetry semantic conventions: the stable names, then those used until 2023.
     "http_client_request_duration": Dialect(Side.CALLER),
     "http_server_request_duration": Dialect(Side.CALLEE),
     "http_client_duration": Dialect(Side.CALLER, MS),
@@ -46,7 +46,7 @@ DIALECTS = {
     # Micrometer: Spring Boot, Quarkus, Micronaut.
     "http_client_requests": Dialect(Side.CALLER, MS),
     "http_server_requests": Dialect(Side.CALLEE, MS),
-    # go-grpc-middleware and its like in Java and Python.
+    # go-grpc-middleware and its Java and Python equivalents.
     "grpc_client_handled": Dialect(Side.CALLER),
     "grpc_server_handled": Dialect(Side.CALLEE),
     "grpc_server_handling": Dialect(Side.CALLEE),
@@ -57,12 +57,12 @@ DIALECTS = {
     "starlette_request_duration": Dialect(Side.CALLEE),
     "django_http_responses_total_by_status": Dialect(Side.CALLEE),
     "http_requests_received": Dialect(Side.CALLEE),
-    # By custom: Go, Node's express-prom-bundle, FastAPI's instrumentator, Prometheus' own examples.
+    # Conventional names: Go, express-prom-bundle, FastAPI's instrumentator, Prometheus examples.
     "http_requests": Dialect(Side.CALLEE),
     "http_request": Dialect(Side.CALLEE),
     "http_request_duration": Dialect(Side.CALLEE),
 }
-"""The first of a side is believed first, when a service counts the same calls in several ways."""
+"""Known request metrics. If a service reports several for one side, the earliest entry is used."""
 _PLACES = {name: place for place, name in enumerate(DIALECTS)}
 
 SOURCES = ("source_canonical_service", "source_workload", "source_app", "source_service")
@@ -77,11 +77,11 @@ HOSTS = ("server_address", "net_peer_name", "http_host", "client_name", "target_
 PORTS = ("server_port", "net_peer_port")
 PEERS = ("service_peer_name", "peer_service", "rpc_service", "grpc_service")
 REPLICAS = ("service_instance_id", "instance", "pod", "pod_name", "k8s_pod_name")
-"""Labels by which replicas of one service are told apart."""
+"""Labels that distinguish the replicas of a service."""
 
 
 class Part(StrEnum):
-    """What one series of a metric counts."""
+    """What one series of a request metric measures: calls, total time or a histogram bucket."""
 
     CALLS = "calls"
     TIME = "time"
@@ -89,10 +89,10 @@ class Part(StrEnum):
 
 
 class CallSeries(NamedTuple):
-    """A series that counts calls."""
+    """A parsed series of a known request metric."""
 
     name: str
-    """As the table has it."""
+    """The metric's key in ``DIALECTS``."""
     part: Part
     side: Side
     place: int
@@ -106,7 +106,7 @@ _LABEL = re.compile(r'([^=,{}"]+)="([^"]*)"')
 
 
 def read(series: str) -> CallSeries | None:
-    """What ``name{label="value",…}`` counts; None where that is no calls."""
+    """Parse ``name{label="value",…}``, or return None if it is not a known request metric."""
     name, _, inner = series.partition("{")
     name = name.replace(".", "_").lower()
     part, to_ms = Part.CALLS, None
@@ -127,7 +127,7 @@ def read(series: str) -> CallSeries | None:
 
 
 def first(labels: dict[str, str], keys: tuple[str, ...]) -> str:
-    """The first of some labels that says something."""
+    """Return the value of the first of ``keys`` that is neither empty nor "unknown"."""
     return next((labels[key] for key in keys if labels.get(key, "") not in {"", "unknown"}), "")
 
 

@@ -1,9 +1,9 @@
-"""Whether a call went wrong, read from the attributes of its span or the labels of its metric (pure).
+"""Classification of a call as failed or not, from span attributes or metric labels. No I/O.
 
-Keys are spelt with ``_`` for ``.``, so that ``http.response.status_code`` and Prometheus'
-``http_response_status_code`` are one. An answer that says no (404, 409, ``NOT_FOUND``) is an
-answer: only 5xx, its like in gRPC, Dubbo and JSON-RPC, and no answer at all are failures, and that only
-where the caller waited for one.
+Keys use ``_`` for ``.``, so ``http.response.status_code`` and Prometheus'
+``http_response_status_code`` are the same. Client errors (404, 409, ``NOT_FOUND``) are not
+failures. Failures are 5xx, their equivalents in gRPC, Dubbo and JSON-RPC, and a missing response
+that the caller waited for.
 """
 
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ HTTP_STATUS = (
     "status",
     "code",
 )
-"""Keys that carry an HTTP status, the surest first; the last ones may hold words as well."""
+"""Keys that carry an HTTP status, most reliable first. The last ones may also contain words."""
 RPC_STATUS = (
     "rpc_response_status_code",
     "rpc_grpc_status_code",
@@ -31,11 +31,11 @@ RPC_STATUS = (
 STORE_STATUS = "db_response_status_code"
 PROXY_FLAGS = "response_flags"
 _GAVE_UP = frozenset(["DC", "DownstreamConnectionTermination"])
-"""Envoy's and Istio's, where the caller went before the answer came."""
+"""Envoy and Istio response flags for a caller that disconnected before the response."""
 SYSTEMS = ("rpc_system_name", "rpc_system")
-"""Which kind of call it is: a number means another thing in each."""
+"""Keys that name the RPC system, which determines what a status number means."""
 _RPC_FAILURES = frozenset(
-    # OpenTelemetry semantic conventions, "gRPC", "Connect" and "Dubbo": what a server's span calls an error.
+    # Server span errors in the OpenTelemetry semantic conventions for gRPC, Connect and Dubbo.
     [
         "2",
         "unknown",
@@ -49,7 +49,7 @@ _RPC_FAILURES = frozenset(
         "unavailable",
         "15",
         "dataloss",
-        # Of Dubbo 2, whose callers see some more.
+        # Dubbo 2, including its client-side errors.
         "servererror",
         "serverthreadpoolexhaustederror",
         "servertimeout",
@@ -66,8 +66,10 @@ _RPC_ANSWERS = frozenset([
     *("0", "1", "3", "5", "6", "7", "8", "9", "10", "11", "16"),
 ])  # fmt: skip
 _JSON_RPC_FAILURES = frozenset((-32603, -32601, *range(-32099, -31999)))
-"""JSON-RPC 2.0, section 5.1: an internal error, a method that is not there, and whatever the server calls
-its own. Others say that the request was wrong, or are the service's answers."""
+"""JSON-RPC 2.0 (section 5.1) failures: internal error, method not found and server errors.
+
+Other codes indicate an invalid request or an application-level result.
+"""
 _FAILURES = frozenset(
     [
         "servererror",
@@ -82,15 +84,15 @@ _FAILURES = frozenset(
 )
 _SUCCESSES = frozenset(("success", "ok", "informational", "redirection", "statuscodeok"))
 _REFUSAL = "clienterror"
-"""Micrometer: as an outcome a 4xx; in the place of a status, that there was no answer."""
+"""Micrometer's CLIENT_ERROR: a 4xx as an outcome, but "no response" as a status."""
 KEYS = frozenset(
     (*HTTP_STATUS, *RPC_STATUS, *SYSTEMS, STORE_STATUS, PROXY_FLAGS, "outcome", "error_type")
 )
-"""Everything that ``failed`` looks at."""
+"""All keys that ``failed`` reads."""
 
 
 def failed(told: Mapping[str, str]) -> bool | None:
-    """Whether the call failed; None where nothing in ``told`` says how it went."""
+    """Return whether the call failed, or None if ``told`` contains no outcome."""
     if told.get(PROXY_FLAGS) in _GAVE_UP:
         return False
     cause = told.get("error_type", "")
@@ -103,8 +105,8 @@ def failed(told: Mapping[str, str]) -> bool | None:
     has_broken = bool(cause) and not (is_own or is_status)
     for key in HTTP_STATUS:
         status = told.get(key, "")
-        if len(status) == 3 and status[0] in "12345":  # 503, and 5xx as some exporters group them.
-            # An answer that began and never ended is none; a 404 names its own error type.
+        if len(status) == 3 and status[0] in "12345":  # "503", or "5xx" from some exporters.
+            # A response that broke off is a failure. A 4xx is not, although it has an error type.
             return status[0] == "5" or (status[0] in "123" and has_broken)
         if status in {"0", "000"}:
             return not is_own
@@ -120,7 +122,7 @@ def failed(told: Mapping[str, str]) -> bool | None:
 
 
 def _has_rpc_failed(status: str, cause: str, *, is_json: bool) -> bool:
-    """By a status of any RPC; ``cause``, what the caller calls the error, tells of one that nobody knows."""
+    """Check whether an RPC status is a failure. An unknown status is one if ``cause`` is set."""
     digits = status.removeprefix("-")
     if digits.isascii() and digits.isdigit() and len(digits) < 10 and (is_json or digits != status):
         return int(status) in _JSON_RPC_FAILURES

@@ -1,9 +1,8 @@
-"""Counters that grow as evenly as the calls were made, though they are told in batches (pure).
+"""Smoothing of call counters that are reported in batches. No I/O.
 
-Who judges a link looks at its last seconds, and whoever counts it tells a minute at once. So what
-was told together is played out over the time until more is expected. And one call may be told by
-its caller and its callee, by spans and by metrics: the surest teller that still speaks counts, and
-the others wait.
+Detection looks at a link's last few seconds, but a source may report a whole minute at once. Each
+batch is therefore spread over the time until the next is expected. The same call may be reported by
+caller and callee, in spans and in metrics; only the most reliable active source is counted.
 """
 
 from collections.abc import Sequence
@@ -12,50 +11,50 @@ from math import floor
 from engine.telemetry.samples import LinkSeen
 
 Key = tuple[int, ...]
-"""Who tells: the smaller, the surer."""
+"""Identifies a source of counts. Smaller keys are more reliable."""
 CALLER_SPANS, CALLEE_SPANS, CALLER_METRICS, CALLEE_METRICS = range(4)
-"""What a key begins with."""
+"""Values for the first element of a ``Key``, most reliable first."""
 ROUNDING = 1e-6
-"""Shares of a count add up to a little less than it."""
+"""Added before rounding down, because the fractions of a count sum to slightly less than it."""
 
 
 class Pulse:
-    """When a source that tells of calls was last heard."""
+    """The expiry time and the lag of one source of call counts."""
 
     __slots__ = ("lag_ms", "until_ms")
 
     def __init__(self, lag_ms: int = 0) -> None:
         self.until_ms = 0
-        """If nothing comes by then, it has fallen silent."""
+        """The source counts as inactive if nothing arrives by this time."""
         self.lag_ms = lag_ms
-        """How much later than they happened its calls are counted."""
+        """Delay between a call and the time at which it is counted."""
 
 
 class Track:
-    """Two counters of one link, as one teller counts them."""
+    """A pair of counters for one link, from one source."""
 
     __slots__ = ("_done", "_growing", "pulse")
 
     def __init__(self, pulse: Pulse) -> None:
         self.pulse = pulse
-        """Of the source that told of it last."""
+        """Liveness of the source that last updated these counters."""
         self._done = [0.0, 0.0]
         self._growing: dict[tuple[int, int], list[float]] = {}
-        """By begin and end of the time over which it is played out."""
+        """Pending increments, by the start and end of the interval over which they are spread."""
 
     def add(self, first: float, second: float) -> None:
-        """Count at once."""
+        """Increase both counters immediately."""
         self._done[0] += first
         self._done[1] += second
 
     def grow(self, first: float, second: float, begin_ms: int, end_ms: int) -> None:
-        """Count little by little from ``begin_ms`` to ``end_ms``."""
+        """Increase both counters linearly from ``begin_ms`` to ``end_ms``."""
         growing = self._growing.setdefault((begin_ms, end_ms), [0.0, 0.0])
         growing[0] += first
         growing[1] += second
 
     def at(self, now_ms: int) -> tuple[float, float]:
-        """The counters at ``now_ms``, which never goes back."""
+        """Return both counters at ``now_ms``, which must not decrease between calls."""
         first, second = 0.0, 0.0
         for (begin_ms, end_ms), (more, others) in list(self._growing.items()):
             if end_ms <= now_ms:
@@ -69,18 +68,18 @@ class Track:
 
 
 class Choice:
-    """Two counters of one link, as the surest teller that speaks counts them."""
+    """A pair of counters for one link that follows the most reliable active source."""
 
     def __init__(self) -> None:
         self._tracks: dict[Key, Track] = {}
         self.chosen: Key | None = None
-        """Who counts."""
+        """Key of the source in use."""
         self._before = (0.0, 0.0)
-        """What others had counted when the chosen one took over, less what it had itself."""
+        """Offset that keeps the counters continuous when the source changes."""
         self._last = (0.0, 0.0)
 
     def track(self, key: Key, pulse: Pulse) -> Track:
-        """The counters of one teller, who has just spoken."""
+        """Return the counters of a source that has just reported, creating them if necessary."""
         track = self._tracks.get(key)
         if track is None:
             track = self._tracks[key] = Track(pulse)
@@ -88,7 +87,7 @@ class Choice:
         return track
 
     def at(self, now_ms: int) -> tuple[float, float, Pulse] | None:
-        """The counters and whose they are; None while nobody speaks."""
+        """Return both counters and their source's liveness, or None if no source is active."""
         speaking = [key for key, track in self._tracks.items() if track.pulse.until_ms >= now_ms]
         if not speaking:
             return None
@@ -103,24 +102,24 @@ class Choice:
 
 
 class LinkCounters:
-    """What is told of one link, as the readings that a proxy on it would give."""
+    """All counters of one link, readable in the same form as a proxy's."""
 
     def __init__(self, caller: str, callee: str) -> None:
         self.caller = caller
         self.callee = callee
         self.outcomes = Choice()
-        """Calls, and of these the failed ones."""
+        """Counters of all calls and of failed calls."""
         self.times = Choice()
-        """Late calls, and milliseconds spent in all."""
+        """Counters of slow calls and of total milliseconds."""
         self._told = (0, 0, 0, 0)
 
     @property
     def is_counted_by_metrics(self) -> bool:
-        """Whether no span tells of its calls."""
+        """Whether the counts come from metrics instead of spans."""
         return self.outcomes.chosen is not None and self.outcomes.chosen[0] >= CALLER_METRICS
 
     def reading(self, now_ms: int) -> LinkSeen | None:
-        """The counters now; None while nobody speaks, so that the link grows stale and not idle."""
+        """Return the counters, or None without an active source, so the link looks stale and not idle."""
         counted = self.outcomes.at(now_ms)
         if counted is None:
             return None
@@ -131,9 +130,9 @@ class LinkCounters:
 
 
 def _next(told: tuple[int, int, int, int], counted: Sequence[float]) -> tuple[int, int, int, int]:
-    """Whole counters that never fall, and grow by no more bad calls than calls.
+    """Return integer counters that never decrease and gain no more bad calls than calls.
 
-    Parts of calls are rounded down, which could make an error show before its request: it waits.
+    Fractions are rounded down, so an error could appear before its request. Such an error is deferred.
     """
     requests, errors, late, busy_ms = (floor(value + ROUNDING) for value in counted)
     more = max(0, requests - told[0])

@@ -1,7 +1,7 @@
-"""Whether an error is the caller's own: he did not wait, or was refused what he asked for (pure).
+"""Recognition of client errors: cancelled calls and rejected requests. No I/O.
 
-It says nothing against who was called, as a 404 does not. Only the word for the error tells: SDKs write the
-type of an exception, a database's state, or a sentence.
+Like a 404, these do not count against the callee. They are recognized from the error text, which
+may be an exception type, a database state code or a message.
 """
 
 import re
@@ -9,21 +9,24 @@ import re
 __all__ = ["is_callers_own", "says_callers_own"]
 
 _OF_CALLER = re.compile(
-    # He gave up. .NET and browsers say so of their timeouts, too: those show as calls that last.
+    # Cancellation. .NET and browsers report timeouts this way too; those show as slow calls.
     r"cancel|^abort(?:ed|err|error)?$|clientabort|erraborted$|^interruptedexception$"
-    # A row or a condition that a store does not accept.
+    # A row or condition that a data store rejects.
     r"|constraint|integrity(?:error|violation)|duplicate(?:key|entry|record)|notunique|conditionalcheckfailed"
     r"|(?:unique|null|key|check|exclusion)violation"
 )
 _TIMED_OUT = re.compile(r"time(?:d )?out|deadline|querycancel")
-"""Whoever cancels for this reason did wait. Databases cancel a query that takes longer than it may."""
+"""Cancellations caused by a timeout, including a database's statement timeout, are real failures."""
 _SQL_STATE = re.compile(r"(?:02|22|23|28|40|42|44|45|P0)[0-9A-Z]{3}")
-"""SQL:2016 and PostgreSQL by class, as gRPC's like are answers: no data, bad data, a refused row, who may not, try
-again, a wrong question, what its own procedures say."""
+"""SQLSTATE classes (SQL:2016, PostgreSQL) that are client errors, like their gRPC equivalents.
+
+They are: no data, invalid data, constraint violation, authorization, rollback, invalid statement
+and errors raised by procedures.
+"""
 _NUMBERS = frozenset(
     ["1048", "1062", "1451", "1452", "515", "547", "2601", "2627", "11000", "ORA-00001"]
 )
-"""Refused rows in MySQL, SQL Server, MongoDB and Oracle, which have numbers of their own."""
+"""Constraint violation codes of MySQL, SQL Server, MongoDB and Oracle."""
 _SENTENCE = re.compile(
     r"\bcontext cancell?ed$|^cancell?ed$"
     r"|^(?:(?:the|this|a) )?(?:user|operation|request|call|task) (?:was )?(?:cancell?ed|aborted)\b"
@@ -31,11 +34,11 @@ _SENTENCE = re.compile(
     r"|\bunique constraint failed\b|^duplicate (?:key|entry)\b"
 )
 MOST_READ = 512
-"""Characters of a sentence."""
+"""Maximum number of characters of an error message that are examined."""
 
 
 def is_callers_own(error: str) -> bool:
-    """Whether ``error``, an exception's type or a store's state, is no failure of who was called."""
+    """Check whether an exception type or database state code is a client error."""
     if _SQL_STATE.fullmatch(error) or error in _NUMBERS:
         return True
     plain = error.rpartition(".")[2].lower().replace("_", "").replace(" ", "")
@@ -43,7 +46,7 @@ def is_callers_own(error: str) -> bool:
 
 
 def says_callers_own(message: str) -> bool:
-    """The same of a sentence, which may begin with the type: ``UniqueViolation: duplicate key …``."""
+    """Check whether an error message, such as ``UniqueViolation: duplicate key``, is a client error."""
     kind, sign, _ = message[:MOST_READ].partition(": ")
     if sign and " " not in kind and is_callers_own(kind):
         return True
