@@ -1,1 +1,1 @@
-"""Acting: the catalogue of typed actions, the actuator, and the executors it drives."""
+"""Remediation: the actuator and the executors that carry out its actions."""

@@ -1,8 +1,9 @@
-"""The actuator: carries out what a certificate allows, once, and says what came of it.
+"""The actuator, which executes each certified action once and reports the outcome.
 
-Intent is on disk before the effect and the effect is followed by an observation. After a crash an
-intended step is done, not done or unknown: done is reported, not done may be carried out while the
-certificate lasts, and unknown goes back to the council. Nothing is repeated blindly.
+The intent is written to disk before an action runs, and the outcome is observed afterwards. After a
+crash, an intended step is done, not done or unknown. A step that is done is reported. A step that
+is not done may be executed while its certificate is valid. An unknown outcome is reported to the
+state machine. No step is repeated without checking first.
 """
 
 import asyncio
@@ -52,14 +53,14 @@ from engine.vocabulary import (
 )
 
 RETRY_S = 0.5
-"""Between two questions to an executor that cannot be reached."""
+"""Delay between two requests to an unreachable executor."""
 OBSERVATION_TRIES = 20
 HOLD_WITHIN_S = 2.0
-"""To get a reason ordered; the next orders wait for that."""
+"""Timeout for submitting the reason why a step is blocked. Later requests wait meanwhile."""
 MAX_AHEAD_MS = 600_000
-"""Of an operator's clock, by which words of freezing and thawing are numbered."""
+"""How far an operator's clock may be ahead. It numbers freeze and unfreeze commands."""
 MAX_HELD = 64
-"""Steps that something holds back, of which it is known what was said about them."""
+"""Maximum number of blocked steps for which the reported reason is remembered."""
 MAX_REFUSALS = 64
 """Refused freezes and unfreezes that are remembered as logged."""
 SCATTERED = "its services stand at several places, and no hands reach them all"
@@ -68,7 +69,7 @@ log = structlog.get_logger()
 
 
 class Reporter(Protocol):
-    """Gets operations of the actuator ordered."""
+    """Submits the actuator's operations to consensus."""
 
     async def submit(self, operations: Sequence[Operation]) -> int:
         """Return the sequence number under which ``operations`` were ordered."""
@@ -76,7 +77,7 @@ class Reporter(Protocol):
 
 
 class Actuator:
-    """The only process that changes anything."""
+    """The only process that makes changes to the monitored services."""
 
     def __init__(
         self,
@@ -92,14 +93,14 @@ class Actuator:
         retry_s: float = RETRY_S,
         place: str = "",
     ) -> None:
-        """Take everything that it needs; it opens nothing itself.
+        """Store the dependencies without opening anything.
 
-        At a ``place`` of its own it acts on the services that the fleet has there, and on no others.
+        If ``place`` names a node, the actuator acts only on the services of that node.
         """
         self._place = place
         self._constitutions: list[Genesis] = [genesis]
         self._laws = [founding_law(genesis, rules, manifest)]
-        """What counted in each epoch: policy, fleet and catalogue come from what was proved."""
+        """The effective policy, fleet and catalogue of each verified epoch."""
         self._verifier = verifier
         self._journal = journal
         self._executor = executor
@@ -110,27 +111,27 @@ class Actuator:
         self._last_refusal = ""
         self._refused: deque[bytes] = deque(maxlen=MAX_REFUSALS)
         self._held: dict[ActionKey, str] = {}
-        """What the council was told of steps that may not be done now."""
+        """For each blocked step, the reason that was reported to the state machine."""
         self.another_fleet = asyncio.Event()
-        """Set when another fleet counts: its services may be bound to other hands."""
+        """Set when a new fleet takes effect, because its services may need other executors."""
         self.retired = asyncio.Event()
-        """Set once nothing is being carried out, and nothing will be."""
+        """Set once no action is running and no further action will start."""
         self.bound: Mapping[str, str] = {}
-        """By service, the digest of what the settings bind it to now."""
+        """The digest of each service's current resource binding in the settings."""
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
-        """The genesis, and every charter that was proved to this actuator."""
+        """The genesis and every epoch configuration that this actuator has verified."""
         return self._constitutions
 
     @property
     def _genesis(self) -> Genesis:
-        """The newest constitution that was proved to this actuator."""
+        """The newest epoch configuration that this actuator has verified."""
         return self._constitutions[-1]
 
     @property
     def _law(self) -> Law:
-        """What counts now."""
+        """The current effective policy."""
         return self._laws[-1]
 
     @property
@@ -145,11 +146,11 @@ class Actuator:
 
     @property
     def fleet(self) -> Manifest:
-        """The fleet that counts now."""
+        """The current fleet."""
         return self._law.fleet
 
     def begin(self, charter: Genesis) -> None:
-        """Obey in the epoch of ``charter`` from now on; a quorum of the last one has proved it."""
+        """Switch to the epoch of ``charter``, which a quorum of the previous epoch has signed."""
         assert charter.epoch == len(self._constitutions), "charters come one after another"
         log.warning("epoch_begins", epoch=charter.epoch)
         self._constitutions.append(charter)
@@ -158,19 +159,19 @@ class Actuator:
             self.another_fleet.set()
 
     async def settle(self) -> None:
-        """Finish what a crash interrupted; called once, before any order is taken."""
+        """Finish the steps that a crash interrupted. Call this once, before the first request."""
         async with self._one_at_a_time:
             for entry in self._journal.unsettled():
                 await self._resume(entry)
 
     async def retire(self) -> None:
-        """End what is being carried out when another fleet counts, and begin nothing more."""
+        """Wait for a fleet change, let the running action finish, and start no further actions."""
         await self.another_fleet.wait()
         await self._one_at_a_time.acquire()
         self.retired.set()
 
     async def obey(self, raw: bytes) -> None:
-        """Carry out one encoded ``Order`` if it is proven and nothing stands against it."""
+        """Execute an encoded ``Order`` if its certificate is valid and nothing blocks it."""
         try:
             order = decode(raw, Order)
         except Malformed as error:
@@ -180,14 +181,14 @@ class Actuator:
             await self._obey(order)
 
     def _places_of(self, order: Order) -> set[str]:
-        """Where the services stand that ``order`` acts on."""
+        """Return the nodes of the services that ``order`` acts on."""
         specs = (self._law.fleet.spec(it.service) for it in order.certificate.plan.actions)
         return {spec.place if spec is not None else "" for spec in specs}
 
     async def _obey(self, order: Order) -> None:
         places = self._places_of(order)
         is_scattered = len(places) > 1
-        # The engine's hands speak for all where no hands reach everything.
+        # If the plan spans several nodes, the actuator on the engine's node responds for all.
         if self._place != ("" if is_scattered else places.pop()):
             return
         steps = steps_of(order)
@@ -202,7 +203,8 @@ class Actuator:
             self._refuse("order_refused", objection)
             return
         if is_scattered:
-            # What is bound here by the name of a service elsewhere is another one, or what it was before.
+            # A local binding with the name of a remote service is a different service or is
+            # outdated.
             self._refuse("order_refused", SCATTERED)
             await self._hold(steps[0][0], SCATTERED)
             return
@@ -213,7 +215,7 @@ class Actuator:
                 return
 
     async def _begin(self, key: ActionKey, action: Repair, order: Order) -> Report | None:
-        """Carry out a step for the first time; None when something stands against it now."""
+        """Execute a step for the first time. Return None if the step is currently blocked."""
         conditions = self._conditions(order)
         objection = self._objection_now(order, conditions) or self._unbound(action)
         if objection:
@@ -224,7 +226,7 @@ class Actuator:
         return await self._finish(key, await self._perform(key, action))
 
     async def _resume(self, entry: JournalEntry) -> Report:
-        """Go on with a step that was begun before."""
+        """Resume a step that was started earlier."""
         if entry.report is not None:
             if entry.progress is Progress.FINISHED:
                 await self._report(entry.key, entry.report)
@@ -236,25 +238,29 @@ class Actuator:
         return await self._finish(entry.key, report)
 
     def _may_still(self, entry: JournalEntry) -> bool:
-        """Whether a step that was begun, and is known not to be done, may be done now."""
-        # It was counted against the rate when it was intended.
+        """Check whether a step that was started but is known not to be done may run now."""
+        # The step already counted against the rate limit when its intent was recorded.
         conditions = msgspec.structs.replace(self._conditions(entry.order), recent_actions=0)
         return not self._objection_now(entry.order, conditions)
 
     def _law_for(self, order: Order) -> Law:
-        """What counted when ``order`` was certified, as far as it may still count."""
+        """Return the effective policy of the epoch of ``order``, or the current one if unknown."""
         epoch = order.certificate.body.epoch
         return self._laws[epoch] if 0 <= epoch < len(self._laws) else self._law
 
     def _objection_now(self, order: Order, conditions: Conditions) -> str:
         mode = self._law.mode(order.certificate.plan)
         if mode is Policy.AUTO and order.certificate.body.approval != NO_DIGEST:
-            # The council asked: for a repair that was new there. What is approved lives longer.
+            # The state machine required approval because this fix was new for the service. An
+            # approved plan has a longer lifetime.
             mode = Policy.ASK
         return circumstance_objection(order, self._law.rules, conditions, mode)
 
     def _unbound(self, action: Repair) -> str:
-        """Why the settings name other hands for a service than operators ordered; empty when not."""
+        """Return an error if the service's binding differs from the one that operators applied.
+
+        Return an empty string if the bindings match.
+        """
         spec = self._law.fleet.spec(action.service)
         pinned = spec.bound if spec is not None else ""
         if pinned and self.bound.get(action.service, "") != pinned:
@@ -268,22 +274,23 @@ class Actuator:
         return self._journal.conditions(order, self._clock.unix_ms(), by_operator=by_operator)
 
     def _refuse(self, event: str, why: str) -> None:
-        """Say it once: agents send an order again and again until it is reported on."""
+        """Log a refusal once, although agents resend a request until its outcome is reported."""
         if why != self._last_refusal:
             self._last_refusal = why
             log.warning(event, why=why)
 
     async def _hold(self, key: ActionKey, why: str) -> None:
-        """Have the log say what keeps a step from being done, so that nobody has to guess it.
+        """Record in the ledger why a step is blocked.
 
-        Once for each reason, as agents send an order again and again; and that time went by says less
-        than what it went by with.
+        Each reason is recorded once, because agents resend requests. Expiry does not replace an
+        earlier reason, which explains more.
         """
         said = self._held.get(key)
         if said == why or (said and why == LAPSED) or self._law.fold == 1:
             return
         try:
-            # Without a quorum nothing is ordered, but what was certified before may still be done.
+            # Without a quorum the submission never completes, but actions that are already
+            # certified must still be able to run.
             async with asyncio.timeout(HOLD_WITHIN_S):
                 await self._reporter.submit([_explained(key, why)])
         except TimeoutError:
@@ -324,15 +331,15 @@ class Actuator:
             operation = Acted(certificate, key.step, report.outcome, report.generation)
         operations: list[Operation] = [operation]
         if report.reason and report.outcome is not OutcomeKind.DONE and self._law.fold > 1:
-            # Before the report: what follows from that is told with the reason.
+            # The reason goes first, so that the events that the report causes include it.
             operations.insert(0, _explained(key, report.reason))
         await self._reporter.submit(operations)
         self._journal.reported(key)
 
-    # --- freeze: one operator's word is enough, and no quorum is asked ----------------------------
+    # --- Freeze: needs one operator's signature and no quorum -------------------------------------
 
     def freeze_or_thaw(self, raw: bytes) -> str:
-        """Obey an operator's signed ``Frozen`` or ``Thawed``.
+        """Apply an operator's signed ``Frozen`` or ``Thawed`` command.
 
         Returns:
             ``frozen`` or ``thawed``, or ``refused: ...`` with the reason.
@@ -378,7 +385,7 @@ class Actuator:
             case (Frozen(),):
                 self._freeze(signed, submission)
             case (Thawed(),):
-                # The log keeps every thaw: one sent again by somebody else must not take.
+                # The ledger keeps every unfreeze, so a replayed one must have no effect.
                 if submission.epoch != self._genesis.epoch:
                     raise Malformed("of another epoch")
                 self._unfreeze(submission)

@@ -1,7 +1,7 @@
-"""Answers at the sockets of actuator and engine: one line of words, of which programs read whether it refuses.
+"""One-line replies on the sockets of the actuator and the engine.
 
-Released programs speak these lines on either side, so their first word stays what it is. It is read here
-and nowhere else.
+The first word shows whether the request was refused. Released clients and servers depend on that
+word, so it must not change. Only this module parses it.
 """
 
 from typing import NamedTuple
@@ -12,23 +12,23 @@ _REFUSED = "refused"
 
 
 class Answer(NamedTuple):
-    """What was said at a socket."""
+    """A reply that was received on a socket."""
 
     words: str
-    """For people; where something was asked for and granted, that."""
+    """Human-readable text, or the requested value if the request was granted."""
     refused: bool
 
 
 def refusal(why: str) -> str:
-    """The line that refuses, and says why."""
+    """Return a reply line that refuses a request and gives the reason."""
     return f"{_REFUSED}: {why}"
 
 
 def read_answer(line: str) -> Answer:
-    """The answer in ``line``.
+    """Parse a reply line.
 
     Raises:
-        ConnectionError: there is none: whoever was asked ended before he answered.
+        ConnectionError: The line is empty because the server exited before it replied.
     """
     if not line:
         raise ConnectionError("whoever is behind the door ended before he answered")

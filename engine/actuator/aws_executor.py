@@ -1,9 +1,9 @@
-"""The hands on AWS: an ``engine.ports.Executor`` for ECS, Lambda, Auto Scaling and SSM.
+"""An ``engine.ports.Executor`` for AWS: ECS, Lambda, Auto Scaling and SSM.
 
-The same certificates, preconditions and journal as everywhere. Every effect carries the action's
-key where AWS has a place for it (a task's stop reason, a command's comment), so that after a crash
-AWS itself says whether it was done; where it has none the effect is a state that is asked for, and
-asking for it twice does nothing.
+It uses the same certificates, preconditions and journal as the other executors. Where AWS has a
+suitable field (a task's stop reason, a command's comment), the request carries the action's key, so
+AWS can show after a crash whether the action was done. The other requests set a desired state and
+are idempotent.
 """
 
 import asyncio
@@ -30,12 +30,12 @@ from engine.vocabulary import Action, Deploy, Generation, OutcomeKind, RestartSe
 REPLACED_WITHIN_S = 120.0
 """Fargate needs half a minute to a minute for a new task."""
 LOOK_EVERY_S = 1.0
-"""Two questions each, of the twenty a second that an account may ask ECS."""
+"""Each poll makes two requests. ECS allows an account twenty per second."""
 T = TypeVar("T")
 
 
 class AwsExecutor:
-    """Carries actions out on the resources that ``bindings`` name, by service."""
+    """Executes actions on the AWS resources that ``bindings`` maps the services to."""
 
     def __init__(
         self,
@@ -43,16 +43,16 @@ class AwsExecutor:
         client: Callable[[str], Client],
         look_every_s: float = LOOK_EVERY_S,
     ) -> None:
-        """Make clients with ``client`` when they are first needed."""
+        """Use ``client`` to create AWS clients on first use."""
         self._bindings = bindings
         self._runs = Runs(client)
         self._look_every_s = look_every_s
 
     async def perform(self, key: ActionKey, action: Action) -> Report:
-        """Carry ``action`` out unless its precondition no longer holds; idempotent by ``key``.
+        """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
 
         Raises:
-            OSError: AWS cannot be reached or refuses us; nothing is known.
+            OSError: AWS is unreachable or denies the request. The outcome is unknown.
         """
         binding = self._bindings.get(action.service)
         if binding is None:
@@ -76,22 +76,22 @@ class AwsExecutor:
         return await self._settled(key, action, binding)
 
     async def observe(self, key: ActionKey, action: Action) -> Report:
-        """What came of ``key``: done, not done (and may be performed), or unknown.
+        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
 
         Raises:
-            OSError: AWS cannot be reached or refuses us; nothing is known.
+            OSError: AWS is unreachable or denies the request. The outcome is unknown.
         """
         binding = self._bindings.get(action.service)
         if binding is None:
             return Report(OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS")
         report = await self._call(self._observed, binding, key, action)
         if report.outcome is OutcomeKind.DONE and _is_replaced(binding, action):
-            # A run that was told to end may live half a minute more: done is what has a successor.
+            # A stopped instance may live for another 30 s, so wait until its replacement is up.
             return await self._settled(key, action, binding)
         return report
 
     async def _settled(self, key: ActionKey, action: Action, binding: Binding) -> Report:
-        """Wait until another run is live, or the release is; the report then names it."""
+        """Wait until a new process instance or the target release is live, and report it."""
         try:
             async with asyncio.timeout(REPLACED_WITHIN_S):
                 while True:
@@ -103,16 +103,16 @@ class AwsExecutor:
             return Report(OutcomeKind.UNKNOWN, None, "no new run in time")
 
     async def _call(self, work: Callable[..., T], *args: object) -> T:
-        """Do blocking ``work`` in a thread; what AWS raises becomes an ``OSError``."""
+        """Run blocking ``work`` in a thread and convert AWS errors to ``OSError``."""
         try:
             return await asyncio.to_thread(work, *args)
         except AWS_ERRORS as error:
             raise ConnectionError(f"AWS: {code_of(error)}") from None
 
-    # --- in a thread: what came of it ---------------------------------------------------------
+    # --- Observing outcomes (runs in a thread) ----------------------------------------------------
 
     def _came(self, binding: Binding, key: ActionKey, action: Action) -> Report | None:
-        """The report on what was asked for, once the run that it brings is live."""
+        """Return the action's report once the resulting process instance is live, else None."""
         if isinstance(binding, SsmDocument):
             report = self._command_report(binding, key)
             return report if report.outcome is OutcomeKind.DONE else None
@@ -145,7 +145,7 @@ class AwsExecutor:
             case SsmDocument():
                 return self._command_report(binding, key)
             case AutoScalingGroup():
-                # A terminated instance is gone from its group, and only we may terminate it.
+                # A terminated instance leaves its group, and only the actuator may terminate it.
                 done = live is not None and live.pid != action.generation.pid
             case LambdaAlias():
                 done = False
@@ -179,7 +179,7 @@ class AwsExecutor:
                     return dict(command)
         return None
 
-    # --- in a thread: what is done --------------------------------------------------------------
+    # --- Making changes (runs in a thread) --------------------------------------------------------
 
     def _restart(self, binding: Binding, run: Run | None, key: ActionKey) -> bool:
         match binding:
@@ -218,7 +218,7 @@ class AwsExecutor:
                     FunctionName=function,
                     Name=alias,
                     FunctionVersion=release,
-                    # Without it another version keeps the share of calls that it had.
+                    # Without this, another version would keep its share of the traffic.
                     RoutingConfig={"AdditionalVersionWeights": {}},
                 )
                 return True
@@ -243,24 +243,27 @@ class AwsExecutor:
 
 
 def mark(key: ActionKey) -> str:
-    """What AWS remembers an action by: names the certificate and the step, at most 100 characters."""
+    """Return the text that identifies an action in AWS.
+
+    It contains the certificate and the step, and has at most 100 characters.
+    """
     return f"incident-commander {key.certificate.hex()[:40]} {key.step}{' undo' * key.undo}"
 
 
 def _is_replaced(binding: Binding, action: Action) -> bool:
-    """Whether ``action`` ends a run that AWS then starts another one for."""
+    """Check whether ``action`` stops a process instance that AWS then replaces."""
     return isinstance(action, RestartService) and isinstance(binding, EcsService | AutoScalingGroup)
 
 
 def _is_live(run: Run, release: str) -> bool:
-    """Whether ``release`` is what answers all calls."""
+    """Check whether ``release`` serves all traffic."""
     return run.generation.release == release and run.takes_all
 
 
 def _is_meant(run: Run | None, meant: Generation, binding: Binding) -> bool:
-    """Whether the run that is live is the one that the action's precondition names."""
+    """Check whether the live process instance is the one in the action's precondition."""
     if isinstance(binding, SsmDocument):
-        return True  # A document has no runs: its effect is the same whichever process it meets.
+        return True  # An SSM document is not tied to a process instance.
     if isinstance(binding, LambdaAlias):
         return run is not None and run.generation.release == meant.release
     return run is not None and run.generation == meant

@@ -1,8 +1,8 @@
-"""Turns what can be turned on this machine's services: once for each order, and back when its time is over.
+"""Executor that sets runtime parameters of local services and reverts temporary changes.
 
-The value that is meant to stand is read first, a mark is on disk before the effect and its outcome after it,
-and what came of it is read again, not believed. That something goes back is on disk before it is turned: so
-it does, too, when the actuator dies in between.
+Each request is executed once. The executor checks the expected old value, writes a record to disk
+before the change and the outcome after it, and reads the value back to verify it. A scheduled
+revert is stored before the change, so it also happens if the actuator crashes in between.
 """
 
 import asyncio
@@ -30,22 +30,22 @@ __all__ = ["Turner"]
 
 NO_DIAL = "this service has nothing of the kind that can be turned"
 RUNS_STAY_S = 600
-"""So long a further run stays at least: it takes a while to start, and nobody here counts requests."""
+"""Minimum lifetime of an added replica. It takes time to start, and the actuator does not measure traffic."""
 READ_EVERY_S = 0.25
 LAPSE_EVERY_S = 1.0
 AGAIN_AFTER_S = 30
-"""Between two tries to turn something back."""
+"""Delay between two attempts to revert a change."""
 
 log = structlog.get_logger()
 
 
 class Turner:
-    """Carries each ``Adjust`` out on the services that ``bindings`` name."""
+    """Executes ``Adjust`` actions on the services in ``bindings``."""
 
     def __init__(
         self, bindings: Mapping[str, LocalBinding], reader: Reader, memory: Memory, clock: Clock
     ) -> None:
-        """Believe ``reader`` alone, and remember what was begun in ``memory``."""
+        """Read service state only from ``reader``, and record started actions in ``memory``."""
         self._bindings = bindings
         self._reader = reader
         self._memory = memory
@@ -53,7 +53,7 @@ class Turner:
         self._one_at_a_time: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     async def perform(self, key: ActionKey, action: Adjust) -> Report:
-        """Carry ``action`` out unless its old value no longer stands; idempotent by ``key``."""
+        """Execute ``action`` if the parameter still has its old value. Idempotent for each ``key``."""
         async with self._one_at_a_time[action.service]:
             known = await self._observed(key, action)
             mark = self._memory.mark(key)
@@ -68,17 +68,17 @@ class Turner:
             return await self._turn(key, action, handle)
 
     async def observe(self, key: ActionKey, action: Adjust) -> Report:
-        """What came of ``key``: done, not done (and may be performed), or unknown."""
+        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown."""
         async with self._one_at_a_time[action.service]:
             return await self._observed(key, action)
 
     async def run(self) -> None:
-        """Turn back what was turned for a while, until cancelled."""
+        """Revert temporary changes as they expire, until cancelled."""
         while True:
             try:
                 await self._turn_back()
             except sqlite3.OperationalError as error:
-                # A full disk must not end the one who can still freeze everything.
+                # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", why=str(error))
             await asyncio.sleep(LAPSE_EVERY_S)
 
@@ -89,7 +89,7 @@ class Turner:
                 async with self._one_at_a_time[lapse.turned.service]:
                     await self._lapse(key, lapse.turned)
 
-    # --- once for each order --------------------------------------------------------------------
+    # --- Executing each request once --------------------------------------------------------------
 
     async def _turn(self, key: ActionKey, action: Adjust, handle: Handle) -> Report:
         try:
@@ -119,7 +119,7 @@ class Turner:
         except Unreadable as error:
             failure = str(error)
         if self._memory.mark(key) is None:
-            # Whoever should have done it could not even be asked.
+            # The request never reached the tool that makes the change.
             return self._not(action, failure)
         return self._end(key, action, await self._came_of(action, handle, failure))
 
@@ -134,11 +134,11 @@ class Turner:
             return Report(OutcomeKind.UNKNOWN, mark.before, NO_DIAL)
         await running.await_left_behind(action.service, mark.pid, mark.start, handle.within_s)
         report = await self._came_of(action, handle, "it was interrupted")
-        # Where the old value stands nothing has happened, and it may be done now.
+        # If the old value is still set, nothing happened and the action may run now.
         return report if report.outcome is OutcomeKind.NOT_DONE else self._end(key, action, report)
 
     async def _came_of(self, action: Adjust, handle: Handle, failure: str) -> Report:
-        """Read until the new value stands; at once where something went wrong."""
+        """Poll until the new value is set and return a report. After a ``failure``, read only once."""
         over_s = self._clock.monotonic_ns() / 1e9 + handle.within_s
         while True:
             try:
@@ -179,10 +179,10 @@ class Turner:
                     self._memory.keep_lapse(earlier, None)
         return report
 
-    # --- and back by itself ---------------------------------------------------------------------
+    # --- Automatic revert -------------------------------------------------------------------------
 
     async def _lapse(self, key: ActionKey, turned: Adjust) -> None:
-        """Turn back what has had its time, unless somebody has turned it since."""
+        """Revert an expired change, unless the parameter has been changed again since."""
         handle = self._handle(turned)
         if handle is None:
             log.warning("left_as_it_is", service=turned.service, dial=turned.knob, why=NO_DIAL)
@@ -213,7 +213,10 @@ class Turner:
         self._memory.keep_lapse(key, Lapse(turned, due_ms))
 
     def _was_turned_on(self, turned: Adjust) -> bool:
-        """Whether we turned it further from there: then that goes back first, and this after it."""
+        """Check whether the actuator changed the parameter again from this value.
+
+        The later change must be reverted first.
+        """
         further = (it.turned for it in self._memory.lapses().values())
         return any(
             (it.service, it.knob, it.about, it.old)
@@ -221,7 +224,7 @@ class Turner:
             for it in further
         )
 
-    # --- what it takes --------------------------------------------------------------------------
+    # --- Helpers ----------------------------------------------------------------------------------
 
     def _handle(self, action: Adjust) -> Handle | None:
         binding = self._bindings.get(action.service)
@@ -231,7 +234,7 @@ class Turner:
         return turned_by(self._bindings[action.service], action)
 
     def _run_of(self, action: Adjust) -> Generation | None:
-        """The run that is live, by the newest look."""
+        """Return the live process instance according to the latest poll."""
         known = self._reader.status.services
         return next((it.generation for it in known if it.name == action.service), None)
 
@@ -244,4 +247,4 @@ def _back_from(turned: Adjust) -> Adjust:
 
 
 def _nothing(*_: object) -> None:
-    """What goes back keeps no mark: its value says whether it has."""
+    """Do nothing. A revert needs no record, because the parameter's value shows its outcome."""

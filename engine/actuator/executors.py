@@ -1,4 +1,4 @@
-"""What a run's actuator acts with: the demonstration shop, AWS, this machine, or the last two."""
+"""Selection of the actuator's executor: the demo shop, or AWS and this machine."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Mapping
@@ -23,29 +23,32 @@ __all__ = ["ByService", "open_hands"]
 
 
 class RunExecutor(Protocol):
-    """Hands that replace runs and releases, and have nothing to turn: as an ``Executor`` otherwise."""
+    """An ``Executor`` for restarts and release changes only, without runtime parameters."""
 
     async def perform(self, key: ActionKey, action: Action) -> Report:
-        """Carry ``action`` out, as ``Executor`` has it."""
+        """Execute ``action``. See ``Executor``."""
         ...
 
     async def observe(self, key: ActionKey, action: Action) -> Report:
-        """What came of ``key``, as ``Executor`` has it."""
+        """Return the outcome of the action ``key``. See ``Executor``."""
         ...
 
 
 class ByService:
-    """An ``Executor`` that sends each action to the one that its service is bound to."""
+    """An ``Executor`` that routes each action to the executor of its service."""
 
     def __init__(
         self, executors: Mapping[str, RunExecutor], turner: "Turner | None" = None
     ) -> None:
-        """Use ``executors`` by service; one that is not there is watched only. ``turner`` turns their dials."""
+        """Route by service name. A service that is not in ``executors`` is only monitored.
+
+        ``turner`` sets the runtime parameters of the services.
+        """
         self._executors = executors
         self._turner = turner
 
     async def perform(self, key: ActionKey, action: Repair) -> Report:
-        """Carry ``action`` out, as ``Executor`` has it."""
+        """Execute ``action`` with the executor of its service."""
         executor = self._executors.get(action.service)
         if executor is None:
             return _WATCHED_ONLY
@@ -54,7 +57,7 @@ class ByService:
         return await executor.perform(key, action) if isinstance(action, Action) else _NO_HANDS
 
     async def observe(self, key: ActionKey, action: Repair) -> Report:
-        """What came of ``key``, as ``Executor`` has it."""
+        """Return the outcome of the action ``key`` from the executor of its service."""
         executor = self._executors.get(action.service)
         if executor is None:
             return _WATCHED_ONLY
@@ -71,10 +74,12 @@ _NO_HANDS = Report(OutcomeKind.NOT_DONE, None, "there are no hands for this repa
 
 @asynccontextmanager
 async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
-    """The executor of the run at ``paths``; while it is open, the state of what runs here is told.
+    """Open the executor for the data directory ``paths``.
+
+    While it is open, the state of local services is served on the status socket.
 
     Raises:
-        Malformed: the settings, or what was remembered of this machine, cannot be read.
+        Malformed: The settings or the stored state of this machine cannot be read.
     """
     settings = settings_of(paths)
     if settings is None:
@@ -83,7 +88,7 @@ async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
     executors: dict[str, RunExecutor] = {}
     aws, local = on_aws(settings.resources), on_this_machine(settings.resources)
     if aws:
-        # boto3 takes half a second to import: only for those who need it.
+        # boto3 takes half a second to import, so import it only when AWS is used.
         from engine.actuator.aws_executor import AwsExecutor
         from engine.aws.clients import client
 

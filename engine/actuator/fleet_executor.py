@@ -1,7 +1,7 @@
-"""The hands on a fleet whose orchestrator listens on a Unix socket: repairs, and nothing else.
+"""Executor for a fleet whose orchestrator accepts repair requests on a Unix socket.
 
-One request is one line of JSON on a connection of its own, and one line answers it. The token
-shows that it is the actuator who asks; it opens no other socket of the orchestrator.
+Each connection carries one line of JSON as the request and one as the response. A token
+authenticates the actuator. It is not valid for the orchestrator's other sockets.
 """
 
 import asyncio
@@ -16,19 +16,19 @@ from engine.vocabulary import Repair
 MAX_LINE_BYTES = 64 * 1024
 """Longest request or answer on a socket of the orchestrator."""
 PERFORM_WITHIN_S = 30.0
-"""A restart is bounded at 10 s to end the old run and 10 s for the new one to answer."""
+"""A restart may take 10 s to stop the old process and 10 s for the new one to respond."""
 OBSERVE_WITHIN_S = 5.0
 
 
 class Verb(StrEnum):
-    """What is asked of the orchestrator."""
+    """The type of a request to the orchestrator."""
 
     PERFORM = "perform"
     OBSERVE = "observe"
 
 
 class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One line that the actuator sends."""
+    """A request line from the actuator."""
 
     token: str
     verb: Verb
@@ -37,33 +37,33 @@ class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class RepairAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One line that the orchestrator answers: a report, or why the request was refused."""
+    """A response line from the orchestrator: a report, or the reason for a refusal."""
 
     report: Report | None = None
     refused: str = ""
 
 
 class FleetExecutor:
-    """Carries actions out on the demo fleet: an ``engine.ports.Executor``."""
+    """An ``engine.ports.Executor`` for the demo fleet."""
 
     def __init__(self, socket: Path, token_file: Path) -> None:
-        """Ask at ``socket``, showing the token that stands in ``token_file``."""
+        """Send requests to ``socket``, authenticated with the token in ``token_file``."""
         self._socket = socket
         self._token_file = token_file
 
     async def perform(self, key: ActionKey, action: Repair) -> Report:
-        """Carry ``action`` out unless its precondition no longer holds; idempotent by ``key``.
+        """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
 
         Raises:
-            OSError: the orchestrator cannot be reached or refuses us; nothing is known.
+            OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
         """
         return await self._ask(Verb.PERFORM, key, action, PERFORM_WITHIN_S)
 
     async def observe(self, key: ActionKey, action: Repair) -> Report:
-        """What came of ``key``: done, not done (and may be performed), or unknown.
+        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
 
         Raises:
-            OSError: the orchestrator cannot be reached or refuses us; nothing is known.
+            OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
         """
         return await self._ask(Verb.OBSERVE, key, action, OBSERVE_WITHIN_S)
 
@@ -82,10 +82,10 @@ class FleetExecutor:
 
 
 async def exchange(socket: Path, request: bytes) -> bytes:
-    """The line that answers the line ``request`` on a Unix socket.
+    """Send one request line to a Unix socket and return the response line.
 
     Raises:
-        OSError: nobody listens there, or the connection broke before a whole line came.
+        OSError: Nothing listens on the socket, or the connection broke before a full line arrived.
     """
     reader, writer = await asyncio.open_unix_connection(str(socket), limit=MAX_LINE_BYTES)
     try:

@@ -1,7 +1,7 @@
-"""The actuator's own socket: an operator's signed freeze or thaw, with no quorum and no bus.
+"""The actuator's socket for signed freeze and unfreeze commands. It needs no quorum or bus.
 
-A Unix socket of mode 0600. One request a connection: the encoded ``Signed`` submission in
-hexadecimal and a newline; the answer is one line of words. For callers on other machines there is
+It is a Unix socket with mode 0600. Each connection carries one request: the encoded ``Signed``
+submission in hexadecimal, followed by a newline. The reply is one line of text. Remote clients use
 ``engine.actuator.freeze_tcp``.
 """
 
@@ -16,7 +16,7 @@ from engine.process.socket_file import Attend, call_socket, serve_socket
 MAX_LINE_BYTES = 16_384
 PATIENCE_S = 5.0
 MAX_CALLERS = 16
-"""Connections of one machine attended to at once; more are told to come again."""
+"""Maximum concurrent connections per machine. Further clients are asked to retry."""
 
 Attendant = Attend
 
@@ -26,14 +26,15 @@ def attendant(
     say: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
     most: int = MAX_CALLERS,
 ) -> Attendant:
-    """Who opens to callers, at most ``most`` of one machine at once, so that none keeps the others out.
+    """Return a connection handler that passes each request to ``obey``.
 
-    ``say`` puts an answer to a request into bytes.
+    It serves at most ``most`` concurrent connections per machine, so that one machine cannot lock
+    out the others. ``say`` encodes the reply to a request.
     """
     callers: Counter[str] = Counter()
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        # At a socket file they are all of this machine, and it has no name.
+        # Clients of a Unix socket are all local and have no peer name.
         peer = writer.get_extra_info("peername")
         machine = str(peer[0]) if peer else ""
         callers[machine] += 1
@@ -47,7 +48,7 @@ def attendant(
                 request, answer = heard, obey(heard)
             writer.write(say(request, answer) + b"\n")
         except OSError:
-            pass  # The caller went away; what he had said in full was obeyed.
+            pass  # The client disconnected. A complete request was still applied.
         finally:
             callers[machine] -= 1
             if not callers[machine]:
@@ -60,12 +61,12 @@ def attendant(
 def serve_freeze_socket(
     path: Path, obey: Callable[[bytes], str]
 ) -> AbstractAsyncContextManager[None]:
-    """Answer requests at the socket ``path`` with what ``obey`` says of their bytes."""
+    """Serve the Unix socket ``path``, replying to each request with the result of ``obey``."""
     return serve_socket(path, attendant(obey), MAX_LINE_BYTES, shared=True)
 
 
 async def _request(reader: asyncio.StreamReader) -> bytes | None:
-    """What a caller says; None when it is no line of hexadecimal, or does not come."""
+    """Read a client's request. Return None on a timeout or if the line is not hexadecimal."""
     try:
         async with asyncio.timeout(PATIENCE_S):
             line = await reader.readuntil(b"\n")
@@ -75,10 +76,10 @@ async def _request(reader: asyncio.StreamReader) -> bytes | None:
 
 
 async def knock(path: Path, signed: bytes) -> str:
-    """Send an encoded ``Signed`` freeze or thaw to the socket at ``path``; returns its answer.
+    """Send an encoded ``Signed`` freeze or unfreeze to the socket ``path`` and return the reply.
 
     Raises:
-        OSError: nobody is behind the socket.
+        OSError: Nothing listens on the socket.
     """
     async with asyncio.timeout(PATIENCE_S):
         reader, writer = await call_socket(path)

@@ -40,7 +40,7 @@ log = structlog.get_logger()
 
 
 class FreezeSync:
-    """One actuator's part in the exchange."""
+    """Publishes one actuator's freeze state and adopts newer freezes from its peers."""
 
     def __init__(
         self, actuator: Actuator, author: AuthorId, signer: Signer, verifier: Verifier, bus: Bus

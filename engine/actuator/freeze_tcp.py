@@ -1,9 +1,9 @@
-"""The actuator's port for callers on other machines: the same words as at its socket, over TCP.
+"""The actuator's TCP port for freeze and unfreeze commands from other machines.
 
-What mode 0600 gave at the socket is given here by signatures. Only an operator's word is obeyed, as
-there. Whoever knocks must know that it was the actuator who said ``frozen``, so it signs each answer
-together with what it answers. And whoever has heard a freeze in the log may not say it again after it was
-thawed: the journal remembers (``engine.actuator.journal``). Neither quorum nor bus nor engine is needed.
+The protocol is that of the Unix socket, with signatures in place of file mode 0600. Only commands
+signed by an operator are applied. The actuator signs each reply together with its request, so the
+client can verify who replied ``frozen``. The journal (``engine.actuator.journal``) prevents a
+freeze from the ledger from being replayed after an unfreeze. No quorum, bus or engine is needed.
 """
 
 import asyncio
@@ -19,14 +19,14 @@ __all__ = ["MOST_OF_ONE_MACHINE", "knock_far", "serve_freeze_port"]
 
 Address = tuple[str, int]
 MOST_OF_ONE_MACHINE = 4
-"""Connections at once: an agent that fills its own keeps no operator out."""
+"""Concurrent connections per machine, so that an agent cannot lock out an operator."""
 
 
 @asynccontextmanager
 async def serve_freeze_port(
     at: Address, obey: Callable[[bytes], str], signer: Signer
 ) -> AsyncGenerator[None]:
-    """Answer requests at the address ``at`` with what ``obey`` says of their bytes, signed."""
+    """Serve the address ``at``, replying to each request with the signed result of ``obey``."""
 
     def say(request: bytes, answer: str) -> bytes:
         signature = signer.sign(Domain.ANSWER, _answered(request, answer))
@@ -40,11 +40,11 @@ async def serve_freeze_port(
 
 
 async def knock_far(at: Address, signed: bytes, public_key: bytes, verifier: Verifier) -> str:
-    """Send an encoded ``Signed`` freeze or thaw to the actuator of ``public_key``; returns its answer.
+    """Send an encoded ``Signed`` freeze or unfreeze to a remote actuator and return the reply.
 
     Raises:
-        OSError: nobody is there, or who answers is not that actuator.
-        TimeoutError: no answer came.
+        OSError: The connection failed, or the reply is not signed with ``public_key``.
+        TimeoutError: No reply arrived.
     """
     async with asyncio.timeout(PATIENCE_S):
         reader, writer = await asyncio.open_connection(*at, limit=MAX_LINE_BYTES)
@@ -61,7 +61,7 @@ async def knock_far(at: Address, signed: bytes, public_key: bytes, verifier: Ver
         proof = bytes.fromhex(signature)
     except ValueError:
         proof = b""
-    # A refusal before the request was read answers nothing in particular.
+    # A refusal that was sent before the request was read is signed over an empty request.
     for request in (signed, b""):
         proven = verifier.verify(public_key, Domain.ANSWER, _answered(request, answer), proof)
         if proven and (request or read_answer(answer).refused):

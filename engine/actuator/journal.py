@@ -1,6 +1,7 @@
-"""The actuator's journal: intent on disk before the effect, outcome after it, freeze for good.
+"""The actuator's journal, which stores each step's intent and outcome, and the freeze state.
 
-SQLite with synchronous=FULL: what a call returned has survived a SIGKILL at any later moment.
+The intent is written before the action runs and the outcome after it. SQLite runs with
+synchronous=FULL, so a write survives a SIGKILL once the call has returned.
 """
 
 import sqlite3
@@ -22,9 +23,9 @@ from engine.vocabulary import Generation, OutcomeKind
 
 TEN_MINUTES_MS = 600_000
 MAX_STEPS = 10_000
-"""The newest are kept; an older one is long over, and nobody undoes it any more."""
+"""Number of recent steps to keep. Older steps are long finished and are no longer undone."""
 MAX_COUNTER = (1 << 63) - 1
-"""The largest integer that SQLite keeps."""
+"""The largest integer that SQLite can store."""
 MAX_UNSAVED_FREEZES = 64
 """Freezes that are remembered as applied while the journal cannot be written."""
 
@@ -32,18 +33,18 @@ log = structlog.get_logger()
 
 
 class Progress(StrEnum):
-    """How far a step is known to have come."""
+    """The recorded progress of a step."""
 
     INTENDED = "intended"
-    """Its effect may or may not have begun."""
+    """The action may or may not have started."""
     FINISHED = "finished"
-    """Its outcome is known, or known to be unknowable."""
+    """The outcome is known, or it is certain that it cannot be determined."""
     REPORTED = "reported"
-    """The council has its outcome in the log."""
+    """The outcome is in the ledger."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
-    """One step that the actuator has begun."""
+    """A step that the actuator has started."""
 
     key: ActionKey
     order: Order
@@ -82,13 +83,13 @@ _COLUMNS = 'certificate, step, undo, "order", progress, outcome, generation, rea
 
 
 class Journal:
-    """What the actuator intends, did, and reported; and whether it is frozen."""
+    """Persistent record of the actuator's intended, finished and reported steps and its freeze state."""
 
     def __init__(self, path: Path) -> None:
-        """Open the journal at ``path``, making it if it is new.
+        """Open the journal at ``path``, creating it if necessary.
 
         Raises:
-            Malformed: the file is no journal.
+            Malformed: The file is not a journal.
         """
         try:
             self._db = sqlite3.connect(path, isolation_level=None)
@@ -127,7 +128,7 @@ class Journal:
         )
 
     def finish(self, key: ActionKey, report: Report, now_ns: int) -> None:
-        """Record what came of the step."""
+        """Record the outcome of the step."""
         generation = None if report.generation is None else encode(report.generation)
         self._db.execute(
             "UPDATE steps SET progress=?, outcome=?, generation=?, reason=?, finished_ns=?"
@@ -136,14 +137,14 @@ class Journal:
         )
 
     def reported(self, key: ActionKey) -> None:
-        """Record that the council has the outcome."""
+        """Record that the outcome is in the ledger."""
         self._db.execute(
             "UPDATE steps SET progress=? WHERE certificate=? AND step=? AND undo=?",
             (Progress.REPORTED, *_row(key)),
         )
 
     def entry(self, key: ActionKey) -> JournalEntry | None:
-        """What is known of one step."""
+        """Return the entry of a step, or None if the step was never started."""
         found = self._db.execute(
             f"SELECT {_COLUMNS} FROM steps WHERE certificate=? AND step=? AND undo=?",  # noqa: S608
             _row(key),
@@ -151,7 +152,7 @@ class Journal:
         return None if found is None else _entry(found)
 
     def unsettled(self) -> list[JournalEntry]:
-        """Steps whose outcome the council does not have yet, oldest first."""
+        """Return the steps whose outcome is not in the ledger yet, oldest first."""
         rows = self._db.execute(
             f"SELECT {_COLUMNS} FROM steps WHERE progress != ? ORDER BY rowid",  # noqa: S608
             (Progress.REPORTED,),
@@ -159,7 +160,7 @@ class Journal:
         return [_entry(row) for row in rows]
 
     def intended_since(self, since_ms: int) -> int:
-        """How many steps were begun at or after a time in Unix ms, without those that were not done."""
+        """Count the steps started at or after ``since_ms`` (Unix ms), except those not done."""
         (count,) = self._db.execute(
             "SELECT COUNT(*) FROM steps WHERE intended_ms >= ? AND outcome IS NOT ?",
             (since_ms, OutcomeKind.NOT_DONE),
@@ -167,7 +168,7 @@ class Journal:
         return int(count)
 
     def conditions(self, order: Order, now_ms: int, *, by_operator: bool = False) -> Conditions:
-        """What is known here that may stand against beginning a step of ``order`` now."""
+        """Return the recorded facts that decide whether a step of ``order`` may start now."""
         body = order.certificate.body
         name = certificate_digest(body)
         newest, begun_ms = self._one(
@@ -206,7 +207,7 @@ class Journal:
 
     @property
     def freeze_state(self) -> FreezeState:
-        """The freeze state as other nodes are to see it. Reading it retries a freeze that is not stored yet."""
+        """The freeze state to publish to other nodes. Reading it retries storing an unsaved freeze."""
         with suppress(sqlite3.OperationalError):
             self._save_freeze()
         if self._unsaved is not None:
@@ -217,12 +218,11 @@ class Journal:
         return FreezeState(bool(frozen), counter, signed if frozen and signed else b"")
 
     def freeze(self, counter: int, word: bytes, signed: bytes = b"") -> bool:
-        """Stop; whatever was said before, a new ``word`` takes.
+        """Freeze automation. A new command, identified by ``word``, always takes effect.
 
-        False, and nothing changed, when it was obeyed before and was thawed since: the log keeps every
-        freeze, and whoever reads it must not stop automation with an operator's old word.
-
-        A freeze also takes effect if the disk fails. It is then kept in memory until it can be stored.
+        Return False and change nothing if the same command was applied before and an unfreeze
+        followed. The ledger keeps every freeze, so this prevents replays. A freeze also takes
+        effect if the disk fails. It is then kept in memory until it can be stored.
         """
         if not self.frozen and self._one("SELECT 1 FROM freezes WHERE word=?", word):
             return False
@@ -252,12 +252,12 @@ class Journal:
         self._unsaved_words.clear()
 
     def thaw(self, counter: int) -> bool:
-        """Resume; False, and nothing changed, when ``counter`` is not newer than the last word's.
+        """Unfreeze. Return False and change nothing if ``counter`` is not newer than the last one.
 
-        Operators count in Unix milliseconds, so that their words have one order among them all.
+        Counters are Unix milliseconds, which gives the commands of all operators a single order.
 
         Raises:
-            sqlite3.Error: the write failed, and the actuator stays frozen.
+            sqlite3.Error: The write failed, and the actuator stays frozen.
         """
         self._save_freeze()
         changed = self._db.execute(

@@ -1,7 +1,8 @@
-"""The sockets of this machine, as the kernel lists them on request: who keeps others waiting (pure).
+"""Parsing of the kernel's socket list to find services that keep clients waiting. No I/O.
 
-``/proc/net/tcp`` does not say when something was last sent. This is sock_diag(7), which any user may ask. A
-connection waits where its last word came from the client: accepted or not, in whatever protocol.
+This uses sock_diag(7), which needs no privileges, because ``/proc/net/tcp`` does not show when data
+was last sent. A connection counts as waiting if the client sent the last data. That holds for any
+protocol, whether or not the connection was accepted.
 """
 
 import struct
@@ -21,7 +22,7 @@ __all__ = [
 ]
 
 WAITS_MS = 3_000
-"""Who waits for so long waits for something that is stuck, or slow."""
+"""A wait of this length means that the server is stuck or slow."""
 _DONE, _ERROR, _BY_FAMILY, _DUMP = 3, 2, 20, 0x301
 _TCP, _INFO, _QUEUE = 6, 2, 4
 _ESTABLISHED, _CLOSE_WAIT, _LISTENS = 1, 8, 10
@@ -34,23 +35,23 @@ _TCP_TOLD = struct.Struct("=BBBB2s2s16s16s12xIIIII")
 _UNIX_TOLD = struct.Struct("=BBBBI8x")
 _ATTRIBUTE = struct.Struct("=HH")
 _SINCE = struct.Struct("=44xI4xI64xQQ")
-"""Of ``struct tcp_info``: when something was sent and came last, and how much was acknowledged and has come."""
+"""Fields of ``struct tcp_info``: time since the last send and the last receive, bytes acknowledged and bytes received."""
 _OF_IPV4 = b"\0" * 10 + b"\xff\xff"
 ANYWHERE = b"\0" * 16
 
 
 class Tcp(NamedTuple):
-    """One TCP socket that listens, or one that somebody has connected to it or by it."""
+    """A listening or connected TCP socket."""
 
     address: bytes
-    """Its own, as of IPv6."""
+    """The local address, in IPv6 form."""
     port: int
     inode: int
     listens: bool
     waited_ms: int = 0
-    """For how long its client waits for an answer; 0 where he has one."""
+    """How long the client has been waiting for a response; 0 if it is not waiting."""
     untaken: int = 0
-    """Connections to it that nobody has taken."""
+    """Number of connections that have not been accepted."""
     peer: tuple[bytes, int] = (ANYWHERE, 0)
     """The other end's address and port."""
 
@@ -60,32 +61,32 @@ class Unix(NamedTuple):
 
     inode: int
     waiting: int
-    """Connections that nobody has taken."""
+    """Number of connections that have not been accepted."""
 
 
 def ask_tcp(family: int) -> bytes:
-    """The request for all TCP sockets of an address family."""
+    """Return the sock_diag request for all TCP sockets of an address family."""
     asked = _TCP_ASKED.pack(family, _TCP, 1 << (_INFO - 1), 0, _STATES)
     return _HEAD.pack(_HEAD.size + len(asked), _BY_FAMILY, _DUMP, 1, 0) + asked
 
 
 def ask_unix(family: int) -> bytes:
-    """The request for all Unix sockets that listen."""
+    """Return the sock_diag request for all listening Unix sockets."""
     anybody = 0xFFFFFFFF
     asked = _UNIX_ASKED.pack(family, 0, 0, 1 << _LISTENS, 0, _SHOW_QUEUE, anybody, anybody)
     return _HEAD.pack(_HEAD.size + len(asked), _BY_FAMILY, _DUMP, 1, 0) + asked
 
 
 def is_last(part: bytes) -> bool:
-    """Whether the kernel has nothing more to say."""
+    """Check whether ``part`` is the last part of the kernel's response."""
     return any(kind in (_DONE, _ERROR) for kind, _, _ in _messages(part))
 
 
 def tcp_in(part: bytes, family_of_4: int, held: Container[int] | None = None) -> Iterator[Tcp]:
-    """The TCP sockets in a part of the answer.
+    """Yield the TCP sockets in one part of the kernel's response.
 
-    With ``held``, the inodes of the services' sockets, what says nothing of them is left out: of a machine's many
-    connections hardly any waits.
+    If ``held`` gives the inodes of the services' sockets, irrelevant connections are skipped. A
+    machine has many connections, and few of them are waiting.
     """
     for kind, at, end in _messages(part):
         if kind != _BY_FAMILY or end - at < _TCP_TOLD.size:
@@ -112,7 +113,7 @@ def tcp_in(part: bytes, family_of_4: int, held: Container[int] | None = None) ->
 
 
 def unix_in(part: bytes) -> Iterator[Unix]:
-    """The listening Unix sockets in a part of the answer."""
+    """Yield the listening Unix sockets in one part of the kernel's response."""
     for kind, at, end in _messages(part):
         if kind == _BY_FAMILY and end - at >= _UNIX_TOLD.size:
             *_, inode = _UNIX_TOLD.unpack_from(part, at)
@@ -123,7 +124,10 @@ def unix_in(part: bytes) -> Iterator[Unix]:
 
 
 def unanswered(sockets: Iterable[Tcp], held: Mapping[int, str]) -> dict[str, int]:
-    """By service, how many connections have waited for long; ``held`` has the inodes of its sockets."""
+    """Count each service's connections that have waited long for a response.
+
+    ``held`` maps socket inodes to service names.
+    """
     found: dict[str, int] = {}
     for service, it in _at_services(sockets, held):
         if it.waited_ms >= WAITS_MS:
@@ -134,7 +138,10 @@ def unanswered(sockets: Iterable[Tcp], held: Mapping[int, str]) -> dict[str, int
 def who_waits(
     sockets: Iterable[Tcp], held: Mapping[int, str], stuck: Container[str]
 ) -> dict[str, set[str]]:
-    """By service, whose answers it waits for; those who are ``stuck`` take no connections."""
+    """Return, for each service, the services from which it awaits a response.
+
+    ``stuck`` lists the services that do not accept connections.
+    """
     known = list(sockets)
     at = {(it.address, it.port): held[it.inode] for it in known if it.inode in held}
     found: dict[str, set[str]] = {}
@@ -147,7 +154,7 @@ def who_waits(
 
 
 def _at_services(sockets: Iterable[Tcp], held: Mapping[int, str]) -> Iterator[tuple[str, Tcp]]:
-    """The connections to each service, which listens itself or has a process that does."""
+    """Yield each connection to a port on which a service listens, with that service's name."""
     known = list(sockets)
     at = {(it.address, it.port): held[it.inode] for it in known if it.listens and it.inode in held}
     for it in known:
@@ -160,13 +167,14 @@ def _waited_ms(part: bytes, at: int, end: int) -> int:
     if end - at < _SINCE.size:
         return 0
     sent_ms, heard_ms, acknowledged, heard = _SINCE.unpack_from(part, at)
-    # An answer and the next question may fall into one tick of the kernel's clock: then nobody can tell.
+    # If a response and the next request fall into the same kernel clock tick, their order is
+    # unknown.
     is_asked = heard and (heard_ms < sent_ms or not acknowledged)
     return heard_ms if is_asked else 0
 
 
 def _messages(part: bytes) -> Iterator[tuple[int, int, int]]:
-    """The kind of each message, and where what it tells begins and ends."""
+    """Yield the type of each netlink message and the start and end offsets of its payload."""
     at = 0
     while at + _HEAD.size <= len(part):
         length, kind, *_ = _HEAD.unpack_from(part, at)
@@ -177,7 +185,7 @@ def _messages(part: bytes) -> Iterator[tuple[int, int, int]]:
 
 
 def _attribute(part: bytes, at: int, end: int, wanted: int) -> tuple[int, int]:
-    """Where an attribute begins and ends; nowhere at the end where there is none."""
+    """Return the start and end offsets of an attribute, or ``(end, end)`` if it is missing."""
     while at + _ATTRIBUTE.size <= end:
         length, kind = _ATTRIBUTE.unpack_from(part, at)
         if length < _ATTRIBUTE.size:

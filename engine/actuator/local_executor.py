@@ -1,7 +1,8 @@
-"""The hands on this machine: an ``engine.ports.Executor`` for orchestrators and the owner's commands.
+"""An ``engine.ports.Executor`` for local orchestrators and user-defined commands.
 
-The run that is meant is checked, a mark is on disk before the effect and its outcome after it, and what
-came of it is seen by the reader, not believed: another run lives, and has stayed up for a moment.
+It checks that the targeted process instance is live, and writes a record to disk before the action
+and the outcome after it. The outcome is verified by polling: a new process instance must be running
+and stay up briefly.
 """
 
 from collections.abc import Mapping
@@ -37,13 +38,13 @@ NOT_BOUND = "the service is bound to nothing on this machine"
 
 PATIENCE = Settling()
 TOOL_WITHIN_S = 180.0
-"""What an orchestrator's tool may take that an actuator left behind when it died."""
+"""How long to wait for an orchestrator command that a crashed actuator left running."""
 
 log = structlog.get_logger()
 
 
 class LocalExecutor:
-    """Carries actions out on the services that ``bindings`` name."""
+    """Executes actions on the local services in ``bindings``."""
 
     def __init__(
         self,
@@ -53,7 +54,7 @@ class LocalExecutor:
         clock: Clock,
         settling: Settling = PATIENCE,
     ) -> None:
-        """Believe ``reader`` alone, and remember what was begun in ``memory``."""
+        """Read service state only from ``reader``, and record started actions in ``memory``."""
         self._bindings = bindings
         self._reader = reader
         self._memory = memory
@@ -62,7 +63,7 @@ class LocalExecutor:
         self._unnamed: set[str] = set()
 
     async def perform(self, key: ActionKey, action: Action) -> Report:
-        """Carry ``action`` out unless its precondition no longer holds; idempotent by ``key``."""
+        """Execute ``action`` if its precondition still holds. Idempotent for each ``key``."""
         binding = self._bindings.get(action.service)
         if binding is None:
             return Report(OutcomeKind.NOT_DONE, None, NOT_BOUND)
@@ -87,14 +88,14 @@ class LocalExecutor:
                 log.warning("refused", service=action.service, why=str(no))
                 return Report(OutcomeKind.NOT_DONE, status.generation, str(no))
             if self._memory.mark(key) is None:
-                # Whoever should have done it could not even be asked.
+                # The request never reached the orchestrator.
                 return Report(OutcomeKind.NOT_DONE, status.generation, failure)
             report = await self._settled(action, mark, failure)
         self._end(key, report)
         return report
 
     async def observe(self, key: ActionKey, action: Action) -> Report:
-        """What came of ``key``: done, not done (and may be performed), or unknown."""
+        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown."""
         binding = self._bindings.get(action.service)
         if binding is None:
             return Report(OutcomeKind.NOT_DONE, None, NOT_BOUND)
@@ -108,14 +109,15 @@ class LocalExecutor:
     async def _after_crash(
         self, key: ActionKey, action: Action, binding: LocalBinding, mark: Mark
     ) -> Report:
-        """Judge by the state what was begun by an actuator that died before it saw the end."""
+        """Determine from the service's state the outcome of an action that a crash interrupted."""
         within_s = _within_s(binding, action)
         await running.await_left_behind(action.service, mark.pid, mark.start, within_s)
         report = await self._settled(action, mark, "it was interrupted")
         if report.outcome is OutcomeKind.DONE:
             self._end(key, report)
         elif not isinstance(binding, Command):
-            # What has happened is not done again, since the run that was meant is looked at first.
+            # A retry cannot repeat the action, because it first checks the targeted process
+            # instance.
             return Report(OutcomeKind.NOT_DONE, report.generation, "it was interrupted")
         else:
             report = Report(OutcomeKind.UNKNOWN, report.generation, "it was interrupted")
@@ -141,7 +143,7 @@ class LocalExecutor:
     async def _change(
         self, key: ActionKey, mark: Mark, binding: LocalBinding, action: Action
     ) -> str:
-        """Have the effect; why it failed, in one of a few phrases, empty when it did not."""
+        """Make the change. Return a short failure reason, or an empty string on success."""
 
         def begun(pid: int) -> None:
             start = running.start_of(pid)[0]
@@ -165,7 +167,7 @@ class LocalExecutor:
 
     async def _settled(self, action: Action, mark: Mark, failure: str) -> Report:
         release = "" if isinstance(action, RestartService) else action.to_release
-        # Where all runs look alike, what the command said of itself has to do.
+        # If process instances cannot be told apart, rely on the command's exit code.
         alike = not failure and not self._reader.names_runs(action.service)
         wanted = Wanted(mark.before, mark.was_alive, release, alike)
         report = await self._settling.watch(

@@ -1,9 +1,9 @@
-"""The actuator's socket for logs that only who may change a container can read: it tells what is printed.
+"""The actuator's socket for streaming logs that need privileged access.
 
-Docker's socket and a cluster's credentials read and control alike, so agents do not hold them. Whoever
-connects names one of the logs that the run's settings name, and a Unix second from which on; he gets
-what its tool prints until either of them ends: one tool for all who follow the same log. Nothing else
-that he says is interpreted.
+Docker's socket and cluster credentials grant control as well as read access, so agents do not hold
+them. A client sends the name of a configured log and a start time in Unix seconds. It then receives
+the output of the log command until either side ends. All clients of a log share one command. Any
+other client input is ignored.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ __all__ = ["serve_log_socket"]
 
 PATIENCE_S = 5.0
 MAX_CALLERS = 2_048
-"""At once: the engine and five agents for each of 300 services."""
+"""Concurrent connections: the engine and five agents for each of 300 services."""
 
 log = structlog.get_logger()
 
@@ -33,7 +33,7 @@ log = structlog.get_logger()
 def serve_log_socket(
     paths: RunPaths, logs: Mapping[str, Argv]
 ) -> AbstractAsyncContextManager[None]:
-    """Tell whoever connects what the commands of ``logs`` print, which he knows by name."""
+    """Serve the output of the commands in ``logs`` to clients that request them by name."""
     shared = {name: SharedLog(argv) for name, argv in logs.items()}
     callers = 0
 
@@ -46,7 +46,7 @@ def serve_log_socket(
             if wish.log not in logs or callers > MAX_CALLERS:
                 log.warning("log_not_told", log=wish.log, callers=callers)
                 return
-            # A log may be silent for days: only his end says that he has gone.
+            # A log may be silent for days, so only EOF shows that the client has disconnected.
             await while_he_stays(shared[wish.log].tell(wish.since_s, writer), reader.read())
         except (OSError, TimeoutError, ValueError) as error:
             log.warning("log_not_told", why=str(error) or type(error).__name__)

@@ -1,7 +1,8 @@
-"""What the actuator is asked to do, and whether it may: one pure judgement (no telemetry, no clock).
+"""Requests to the actuator and the checks that authorize them. No I/O, telemetry or clock.
 
-The actuator trusts nobody: it checks the quorum's signatures, the plan against the catalogue, the
-time, the freeze and its own rate, and for an undo the signed orders that fire it.
+The actuator trusts no sender. It checks the quorum's signatures, the plan against the catalogue,
+the expiry time, the freeze and its own rate limit. For an undo, it also checks the signed requests
+that trigger it.
 """
 
 from collections.abc import Sequence
@@ -29,38 +30,38 @@ from engine.vocabulary import (
 )
 
 LAPSED = "its time is over"
-"""What stands against a plan that nothing else held back, or not until its end."""
+"""The reason given when a plan has expired."""
 
 
 class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A certificate to be carried out, or undone when ``undo_orders`` prove that it must be."""
+    """A certificate to execute, or to undo if ``undo_orders`` authorize an undo."""
 
     certificate: Certificate
     undo_orders: tuple[bytes, ...] = ()
-    """Encoded ``Signed`` submissions: f+1 agents' ``Worse``, or one operator's request."""
+    """Encoded ``Signed`` submissions: ``Worse`` from f+1 agents, or one operator's request."""
 
 
 class Conditions(msgspec.Struct, frozen=True):
-    """What the actuator itself knows at the moment of judging: its clock, and its own journal."""
+    """The facts from the actuator's own clock and journal against which a request is checked."""
 
     now_ms: int
     frozen: bool = False
     recent_actions: int = 0
-    """Carried out in the last ten minutes."""
+    """Number of actions executed in the last ten minutes."""
     begun_ms: int | None = None
-    """When the newest step of this certificate's plan was begun; None when none was."""
+    """Start time of the latest step of this certificate's plan, or None if no step has started."""
     undo_begun: bool = False
-    """Whether a step of this certificate's undo was begun."""
+    """Whether a step of this certificate's undo has started."""
     newest_attempt: int = 0
-    """Of this incident, among the attempts that were carried out, in part or whole."""
+    """The highest attempt number of this incident that was fully or partly executed."""
     changed_since: bool = False
-    """Whether another order has since touched a service that this undo touches."""
+    """Whether a later request has changed a service that this undo would change."""
     by_operator: bool = False
-    """Whether an operator himself ordered this undo."""
+    """Whether an operator requested this undo."""
 
 
 def steps_of(order: Order) -> list[tuple[ActionKey, Repair]]:
-    """What carrying ``order`` out consists of, in order."""
+    """Return the steps that execute ``order``, in sequence."""
     undo = bool(order.undo_orders)
     plan = order.certificate.plan
     digest = certificate_digest(order.certificate.body)
@@ -75,11 +76,11 @@ def proof_objection(
     verifier: Verifier,
     catalogue: Catalogue = NEWEST,
 ) -> str:
-    """Why the order proves nothing, whatever the circumstances; empty when it is authorised.
+    """Return why ``order`` is not authorized, or an empty string if it is.
 
-    ``constitutions`` are those of all epochs that the actuator has seen proved. Only the newest one
-    may order anything new; what was done under an older one may still be undone. ``manifest`` and
-    ``catalogue`` are those of the epoch that the order names.
+    ``constitutions`` holds the configurations of all epochs that the actuator has verified. Only
+    the newest epoch can authorize new actions, but actions of older epochs can still be undone.
+    ``manifest`` and ``catalogue`` belong to the epoch that the request names.
     """
     newest, epoch = constitutions[-1], order.certificate.body.epoch
     older = 0 <= epoch < newest.epoch and bool(order.undo_orders)
@@ -98,9 +99,10 @@ def proof_objection(
 def circumstance_objection(
     order: Order, rules: Rules, conditions: Conditions, mode: Policy | None = None
 ) -> str:
-    """Why an authorised order may not be carried out now; checked again at the last moment.
+    """Return why an authorized request may not run now, or an empty string if it may.
 
-    ``mode`` is how much the swarm may do alone with this plan, where that is not the policy's word alone.
+    This is checked again right before execution. ``mode`` overrides the automation mode that the
+    policy gives for the plan's risk.
     """
     if conditions.frozen:
         return "automation is frozen"
@@ -131,14 +133,14 @@ def _undo_is_untimely(rules: Rules, conditions: Conditions) -> str:
         return "nothing of it was carried out, so there is nothing to undo"
     if conditions.changed_since:
         return "something newer was done to the same service"
-    # f agents can keep one honest agent's word, and add theirs when it suits them.
+    # f faulty agents could hold back one honest agent's statement and add their own much later.
     if not conditions.by_operator and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
         return "agents may fire an undo only soon after the action; an operator still can"
     return ""
 
 
 def operator_orders(order: Order, constitutions: Sequence[Genesis], verifier: Verifier) -> bool:
-    """Whether one of the undo orders is an operator's own, and verifies."""
+    """Check whether one of the undo requests has a valid signature of an operator."""
     operators = constitutions[-1].operators
     return any(author in operators for author in _undo_voices(order, constitutions, verifier))
 
@@ -155,9 +157,9 @@ def _undo_objection(order: Order, constitutions: Sequence[Genesis], verifier: Ve
 def _undo_voices(
     order: Order, constitutions: Sequence[Genesis], verifier: Verifier
 ) -> set[AuthorId]:
-    """Whose signed words among the undo orders are about exactly this certificate.
+    """Return the authors of the valid undo requests for exactly this certificate.
 
-    Each counts by the key that its author had in the epoch that it names, if it still has that key.
+    A signature counts only if its author had that key in the request's epoch and still has it.
     """
     genesis = constitutions[-1]
     keys, agents = genesis.author_keys(), genesis.agent_keys()

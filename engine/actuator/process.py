@@ -1,4 +1,4 @@
-"""The actuator's process: certificates in, actions out, and a socket for freezing."""
+"""The actuator process, which executes certificates and listens for freeze commands."""
 
 import asyncio
 from collections.abc import Sequence
@@ -33,19 +33,19 @@ from engine.signing import Ed25519Signer, Ed25519Verifier
 from engine.vocabulary import Operation
 
 MAX_ORDERS = 64
-"""Orders waiting; more are dropped, because agents send them again until they are reported on."""
+"""Further requests are dropped. Agents resend a request until its outcome is reported."""
 
 log = structlog.get_logger()
 
 
 class LogOnceReached:
-    """Gets operations ordered as soon as there is a bus; until then, who reports waits."""
+    """A ``Reporter`` whose submissions wait until the bus is connected."""
 
     def __init__(self) -> None:
         self._submitter: asyncio.Future[Submitter] = asyncio.get_running_loop().create_future()
 
     def reached_by(self, submitter: Submitter) -> None:
-        """From now on everything goes through ``submitter``."""
+        """Send all waiting and future submissions through ``submitter``."""
         self._submitter.set_result(submitter)
 
     async def submit(self, operations: Sequence[Operation]) -> int:
@@ -55,22 +55,22 @@ class LogOnceReached:
 
 
 class Abroad(NamedTuple):
-    """An actuator whose bus and whose callers are on other machines."""
+    """Addresses for an actuator whose bus and clients are on other machines."""
 
     servers: tuple[str, ...]
-    """Where the bus is."""
+    """The addresses of the bus servers."""
     door: tuple[str, int]
-    """Where those may knock who freeze."""
+    """The listen address for freeze and unfreeze commands."""
 
 
 async def run_actuator(paths: RunPaths, abroad: Abroad | None = None) -> None:
-    """Be the actuator of the run at ``paths`` until cancelled.
+    """Run the actuator for the data directory ``paths`` until cancelled.
 
     Raises:
-        Malformed: a file of the run is wrong, or not what genesis pins.
-        KeyFileError: the actuator's key cannot be used.
+        Malformed: A file in the data directory is invalid or does not match the genesis.
+        KeyFileError: The actuator's key cannot be used.
     """
-    # Two can never act at once.
+    # Ensure that two actuators never run at the same time.
     await move_in(paths.actuator, "actuator", 0.0 if abroad is None else wait_s(paths))
     signer = Ed25519Signer.load_or_create(paths.actuator / "key")
     await introduce(paths, ACTUATOR, signer)
@@ -79,7 +79,7 @@ async def run_actuator(paths: RunPaths, abroad: Abroad | None = None) -> None:
     if abroad is not None:
         show_bus_key(paths, ACTUATOR)
     clock, verifier = SystemClock(), Ed25519Verifier()
-    # The epochs that were proved before it was started anew; the log tells it of later ones.
+    # Load the epochs that were verified before this restart. Later ones come from the ledger.
     _, *known = read_charters(paths.charters, genesis, verifier)
     while True:
         async with open_hands(paths, clock) as executor:
@@ -92,10 +92,11 @@ async def run_actuator(paths: RunPaths, abroad: Abroad | None = None) -> None:
                 for charter in known:
                     actuator.begin(charter)
                 actuator.another_fleet.clear()
-                # Before the bus is reached, and also when it never is: freezing needs only this.
+                # Listen before connecting to the bus, so that freezing works even if the bus is
+                # down.
                 async with _freeze_listener(paths, abroad, actuator, signer):
                     await _work(paths, abroad, actuator, signer, ordered, genesis)
-        # Another fleet counts: its services have other hands.
+        # The fleet has changed, so its executors must be reopened.
         _, *known = actuator.constitutions
 
 
@@ -107,7 +108,7 @@ async def _work(
     ordered: LogOnceReached,
     genesis: Genesis,
 ) -> None:
-    """Obey what comes over the bus, until another fleet counts."""
+    """Execute the requests that arrive on the bus until the fleet changes."""
     bus = await reach_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
@@ -125,7 +126,7 @@ async def _work(
 def _freeze_listener(
     paths: RunPaths, abroad: Abroad | None, actuator: Actuator, signer: Ed25519Signer
 ) -> AbstractAsyncContextManager[None]:
-    """Where freezing is said: a socket file, or a port that others' machines reach."""
+    """Return the listener for freeze commands: a Unix socket, or a TCP port for remote clients."""
     if abroad is None:
         return serve_freeze_socket(paths.freeze_socket, actuator.freeze_or_thaw)
     return serve_freeze_port(abroad.door, actuator.freeze_or_thaw, signer)
@@ -134,7 +135,7 @@ def _freeze_listener(
 async def obey_orders(
     actuator: Actuator, bus: NatsBus, submitter: Submitter, sync: FreezeSync | None = None
 ) -> None:
-    """Carry out what agents bring, one order after the other, and report on it."""
+    """Execute the agents' requests one at a time and report their outcomes."""
     orders: asyncio.Queue[bytes] = asyncio.Queue(MAX_ORDERS)
 
     def take(_subject: str, payload: bytes) -> None:

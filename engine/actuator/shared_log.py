@@ -1,4 +1,4 @@
-"""One log that several follow, read by one tool: the engine and each agent want the same (a shell)."""
+"""Sharing of one log command's output between the engine and all agents."""
 
 import asyncio
 import time
@@ -19,35 +19,35 @@ from engine.telemetry.logs import LineAssembler
 __all__ = ["SharedLog"]
 
 MOST_KEPT = 2_000
-"""Lines for whoever comes a moment after the others."""
+"""Lines that are kept for clients that connect slightly later than the others."""
 MOST_BEHIND = 4 << 20
-"""Bytes that one of them may leave unread; then he is sent away, and comes back from where he was."""
+"""A client with more unread bytes is disconnected. It reconnects and resumes from its position."""
 CHOSEN_EVERY_S = 3.0
-"""So often is looked whether another run has more to say."""
+"""How often to check whether the log of another process instance should be followed."""
 
 MOST_ENDS = 3
-"""On end: a run that is being replaced has no log for a moment."""
+"""Exits in a row before giving up. A process that is being replaced briefly has no log."""
 LOOKS_BACK_S = 15
-"""Of another run so much is read of before: what it ended from was said then."""
+"""How far back to read after switching process instances, to include the cause of an exit."""
 
 
 class SharedLog:
-    """What one command prints, told to all who listen; it runs while somebody does."""
+    """Sends one command's output to all listeners. The command runs only while there is a listener."""
 
     def __init__(self, argv: Argv) -> None:
-        """Follow ``argv``, which may name another command as soon as another run has to be heard."""
+        """Follow the command from ``argv``, which may change when the process instance changes."""
         self._argv = argv
         self._listeners: set[asyncio.StreamWriter] = set()
         self._kept: deque[tuple[int, bytes]] = deque(maxlen=MOST_KEPT)
-        """Lines with the Unix second at which each came."""
+        """Recent lines, each with its arrival time in Unix seconds."""
         self._following: asyncio.Task[None] | None = None
         self._again_s = float("-inf")
-        """Before this moment the command is not started again."""
+        """The earliest time at which the command may be restarted."""
         self._ends = 0
-        """How often it has ended since it ran for long."""
+        """Number of times that the command has exited since it last ran for a long time."""
 
     async def tell(self, since_s: int, writer: asyncio.StreamWriter) -> None:
-        """Tell ``writer`` what was said since then, and all that follows until the command ends."""
+        """Stream the log to ``writer``, starting at ``since_s``, until the command ends."""
         if self._following is None:
             self._kept.clear()
             self._following = asyncio.create_task(self._follow(since_s))
@@ -63,20 +63,20 @@ class SharedLog:
                 await self.close()
 
     async def close(self) -> None:
-        """End the command."""
+        """Stop the command."""
         following, self._following = self._following, None
         if following is not None:
             following.cancel()
             await asyncio.wait([following])
 
     async def _follow(self, since_s: int) -> None:
-        """Run the command again and again until it fails for longer than it takes to replace a run."""
+        """Keep restarting the command until it fails for longer than a service restart takes."""
         try:
             while True:
                 await asyncio.sleep(self._again_s - time.monotonic())
                 began_s, chosen = time.monotonic(), tuple(self._argv(0))
                 argv = self._argv(since_s)
-                if not argv:  # There is no run that could say anything.
+                if not argv:  # There is no process instance whose log could be read.
                     self._again_s = began_s + CHOSEN_EVERY_S
                     since_s = int(time.time())
                     continue
@@ -94,7 +94,10 @@ class SharedLog:
                 self._following = None
 
     async def _hear(self, argv: Sequence[str], chosen: Sequence[str]) -> bytes | None:
-        """Pass on what ``argv`` prints until it ends, or another run is to be heard; what it said of itself, if it ended ill."""
+        """Forward the output of ``argv`` until it exits or another instance must be followed.
+
+        Return the command's own error message if it failed, otherwise None.
+        """
         lines, own = LineAssembler(), b""
         try:
             async with printing(argv) as printed:

@@ -1,8 +1,8 @@
-"""The actuator's socket for the state of what runs on its machine: it tells, and hears nothing.
+"""The actuator's read-only socket for the state of the services on its machine.
 
-A supervisor's socket reads and controls alike, so only the actuator may hold it; agents ask here. Whoever
-connects gets one line, a ``FleetStatus`` as JSON. Nothing that is said here is interpreted, so nothing that
-is said here can change anything.
+A supervisor's socket grants control as well as read access, so only the actuator holds it and
+agents use this socket instead. Each client receives one line, a ``FleetStatus`` as JSON. Client
+input is ignored, so a client cannot change anything.
 """
 
 import asyncio
@@ -18,17 +18,17 @@ from engine.process.socket_file import serve_socket
 __all__ = ["serve_status_socket"]
 
 PATIENCE_S = 2.0
-"""So long a caller may take to read his line."""
+"""Time that a client has to read the status line."""
 MAX_CALLERS = 64
-"""At once; more are sent away without an answer, and ask again in a second."""
+"""Further concurrent clients are disconnected without a response and retry a second later."""
 LISTENED_BYTES = 4_096
-"""Of what callers say, thrown away: who speaks first, as HTTP clients do, gets his answer all the same."""
+"""Read size for discarding input. A client that sends first, as in HTTP, still gets the status."""
 
 
 def serve_status_socket(
     path: Path, status: Callable[[], FleetStatus]
 ) -> AbstractAsyncContextManager[None]:
-    """Tell ``status()`` to whoever connects to the socket ``path``."""
+    """Send the result of ``status()`` to every client that connects to the socket ``path``."""
     callers = 0
 
     async def tell(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -40,10 +40,11 @@ def serve_status_socket(
                     writer.write(msgspec.json.encode(status()) + b"\n")
                     await writer.drain()
                     writer.write_eof()
-                    # Closed at once, what he has said unheard would break his connection first.
+                    # Closing with unread input would reset the connection before the client reads
+                    # the status.
                     await _let_him_finish(reader)
         except (OSError, TimeoutError):
-            pass  # He went away, or does not read.
+            pass  # The client disconnected or is not reading.
         finally:
             callers -= 1
             writer.transport.abort()

@@ -1,7 +1,7 @@
-"""How many connections to each service wait for its answer: what its callers would say of it (a shell).
+"""Counting of the connections that are waiting for a response from each service.
 
-It shows who of several keeps all of them waiting, where nobody counts requests. Only services that live in this
-machine's own network are seen, as the kernel is asked about no other.
+Without request metrics, this shows which service is blocking the others. Only services in this
+machine's own network namespace are visible.
 """
 
 import asyncio
@@ -33,17 +33,16 @@ __all__ = ["Unanswered"]
 
 LOOK_EVERY_S = 2.0
 REST_TIMES = 50
-"""So much longer than the processor time of a look is the rest after it: however many connections a machine has, that
-is 2 % of a processor."""
+"""The pause after a poll is this multiple of the poll's CPU time. That limits polling to 2 % of a CPU, however many connections the machine has."""
 SELDOM_S = 10.0
-"""Whoever looks less often than that says so: a service that hangs may be noticed later."""
+"""A longer poll interval is reported in the status, because a hang may be detected late."""
 HELD_S = 10.0
-"""After so long it is looked anew where a service listens."""
+"""How often to rescan which sockets belong to which service."""
 MAX_PROCESSES, MAX_FILES = 32, 1_024
-"""Of one service: who listens does so in its first processes, soon after they began."""
+"""Limits per service. Listening sockets are opened early, by a service's first processes."""
 PART_BYTES = 1 << 17
 MAX_PARTS = 1_024
-"""Of the kernel's answer: some 80,000 connections."""
+"""Limit on the parts of a kernel response, which is about 80,000 connections."""
 WITHIN_S = 1.0
 _SOCK_DIAG = 4
 """``NETLINK_SOCK_DIAG``."""
@@ -52,36 +51,36 @@ log = structlog.get_logger()
 
 
 class Unanswered:
-    """Looks at the connections of all services that ``status`` tells of."""
+    """Polls the connections of all services that ``status`` returns."""
 
     def __init__(self, status: Callable[[], ToldStatus], proc: Path = Path("/proc")) -> None:
         self._status = status
         self._proc = proc
         self._count: dict[str, int] = {}
         self._untaken: frozenset[int] = frozenset()
-        """Listening sockets at which somebody waited at the last look."""
+        """Listening sockets that had unaccepted connections at the last poll."""
         self._halted: frozenset[str] = frozenset()
         self._workers: dict[str, tuple[int, ...]] = {}
-        """Of each service, the processes that have started no others."""
+        """Each service's processes that have no children."""
         self._waits_for: dict[str, set[str]] = {}
         self._held: dict[int, str] = {}
-        """By its inode, whose a socket is."""
+        """The service that owns each socket, by inode."""
         self._looked_s = float("-inf")
         self._processes: dict[str, int] = {}
         self.rest_s = LOOK_EVERY_S
-        """After the newest look."""
+        """The pause after the latest poll."""
         self._is_cut = False
-        """Whether the kernel had more to tell."""
+        """Whether the kernel's response was truncated."""
 
     @property
     def status(self) -> ToldStatus:
-        """What was told, with this beside it."""
+        """The fleet status with the connection data added."""
         told = self._status()
         services = tuple(map(self._with_waiting, told.services))
         return replace(told, services=services, partly=self._partly())
 
     def _partly(self) -> str:
-        """What of the connections is seen late or not at all; empty where nothing is."""
+        """Return a note if the connection data is delayed or incomplete, else an empty string."""
         late = f"looked at every {self.rest_s:.0f} s only" if self.rest_s > SELDOM_S else ""
         left_out = "not all of them read" if self._is_cut else ""
         why = " and ".join(filter(None, (late, left_out)))
@@ -90,7 +89,8 @@ class Unanswered:
     def _with_waiting(self, told: ServiceStatus) -> ServiceStatus:
         found = (
             self._count.get(told.name, 0),
-            # It may have gone on since: agents restart whoever is halted.
+            # Check again, because the service may have resumed and agents restart suspended
+            # services.
             told.name in self._halted and self._is_halted(told.name),
             tuple(map(ServiceName, sorted(self._waits_for.get(told.name, ())))),
         )
@@ -99,7 +99,7 @@ class Unanswered:
         return replace(told, unanswered=found[0], halted=found[1], waits_for=found[2])
 
     async def run(self) -> None:
-        """Look until cancelled. Repairs do not depend on it: whatever goes wrong here ends nothing else."""
+        """Poll until cancelled. Errors are only logged, because remediation does not depend on this."""
         known = ""
         while True:
             why = ""
@@ -114,15 +114,15 @@ class Unanswered:
             await asyncio.sleep(self.rest_s)
 
     def _forget(self) -> None:
-        """Say nothing of what was so at an earlier look."""
+        """Discard the results of earlier polls."""
         self._count, self._untaken = {}, frozenset()
         self._halted, self._waits_for = frozenset(), {}
 
     def look(self) -> None:
-        """Count once.
+        """Count the waiting connections once.
 
         Raises:
-            OSError: the kernel does not tell, or not in time.
+            OSError: The kernel request failed or timed out.
         """
         began_s = time.thread_time()
         try:
@@ -133,7 +133,7 @@ class Unanswered:
     def _look(self) -> None:
         processes = {str(it.name): it.process for it in self._status().services if it.process > 1}
         now_s = time.monotonic()
-        # Whose connection it is that waits is worth a closer look: they come and go.
+        # Connections are short-lived, so rescan their owners whenever some are waiting.
         if processes != self._processes or self._count or now_s - self._looked_s >= HELD_S:
             self._processes, self._looked_s = processes, now_s
             trees = {
@@ -162,13 +162,16 @@ class Unanswered:
         self._halted = frozenset(filter(self._is_halted, processes))
 
     def _is_halted(self, service: str) -> bool:
-        """Whether a signal has stopped all who do a service's work: whoever has started others only waits for them."""
+        """Check whether a signal has suspended all worker processes of a service.
+
+        Parent processes are ignored because they only wait for their children.
+        """
         workers = self._workers.get(service, ())
         return bool(workers) and all(is_stopped(it, self._proc) for it in workers)
 
 
 def _tcp(held: Container[int] | None = None) -> tuple[list[Tcp], bool]:
-    """The sockets that say something of whoever holds the ``held`` ones, and whether there were more to read."""
+    """Return the TCP sockets relevant to the inodes ``held``, and whether the list is truncated."""
     found: list[Tcp] = []
     is_cut = False
     for family in (socket.AF_INET, socket.AF_INET6):
@@ -185,7 +188,7 @@ def _unix() -> Iterator[Unix]:
 
 
 def _told(request: bytes) -> Iterator[bytes]:
-    """The parts of the kernel's answer."""
+    """Send ``request`` to the kernel and yield the parts of the response."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
         kernel.settimeout(WITHIN_S)
         kernel.send(request)
@@ -197,12 +200,12 @@ def _told(request: bytes) -> Iterator[bytes]:
 
 
 def _sockets_of(pid: int, proc: Path) -> Iterator[int]:
-    """The sockets that a process holds, by inode."""
+    """Yield the inodes of the sockets that a process has open."""
     folder = proc / str(pid) / "fd"
     try:
         names = os.listdir(folder)[:MAX_FILES]  # noqa: PTH208 -- names alone, and many
     except OSError:
-        return  # It has gone, or belongs to somebody else.
+        return  # The process has exited or belongs to another user.
     for name in names:
         try:
             kind, _, inode = os.readlink(folder / name).partition(":[")  # noqa: PTH115

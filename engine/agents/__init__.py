@@ -1,1 +1,1 @@
-"""The agents: pure brains, and the process around one of them."""
+"""The agents' decision logic, which does no I/O, and the process that runs one agent."""

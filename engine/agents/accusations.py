@@ -1,4 +1,4 @@
-"""The proof that one agent holds against others, until the log convicts them by it (pure)."""
+"""One agent's proofs of misbehaviour by other agents, kept until the ledger has them. No I/O."""
 
 from collections.abc import Sequence
 
@@ -7,39 +7,39 @@ from engine.vocabulary import AgentId, Convicted
 
 
 class Accusations:
-    """What is pressed, at most one charge against each other agent at a time.
+    """The pending proofs of misbehaviour, at most one for each other agent.
 
-    Only what the council would convict by is: anything else would be ordered without effect, and
-    said again for ever.
+    Only proofs that the state machine would accept are kept. Any other would have no effect and
+    would be resubmitted forever.
     """
 
     def __init__(self, replay: Replay) -> None:
-        """Press by the log that ``replay`` has come to."""
+        """Check proofs against the current state of ``replay``."""
         self._replay = replay
         self._found: dict[AgentId, Convicted] = {}
         self._under_way: set[AgentId] = set()
 
     def bring(self, charge: Convicted) -> None:
-        """Take proof that was found here, unless it is by a key that is gone by now."""
+        """Add a locally found proof, unless it concerns a key that has been replaced."""
         if self._counts(charge):
             self._found.setdefault(charge.culprit, charge)
 
     def begin_epoch(self) -> None:
-        """Drop proof against keys that are gone: a successor answers for itself alone."""
+        """Drop proofs against replaced keys, which do not apply to an agent's successor."""
         self._found = {it.culprit: it for it in self._found.values() if self._counts(it)}
 
     def due(self) -> Sequence[Convicted]:
-        """What has to be said now: proof found here, or in the log of an earlier epoch."""
+        """Return the proofs to submit now, whether found locally or in an earlier epoch's ledger."""
         known = {**self._replay.proofs, **self._found}
         settled = self._replay.council.proven | self._under_way
         return [charge for culprit, charge in known.items() if culprit not in settled]
 
     def say(self, charge: Convicted) -> None:
-        """Note that ``charge`` is on its way into the log."""
+        """Record that ``charge`` has been submitted."""
         self._under_way.add(charge.culprit)
 
     def ordered(self, charge: Convicted) -> None:
-        """Note that the log holds ``charge``: what follows from it does so for all."""
+        """Record that ``charge`` is in the ledger, where it takes effect for all agents."""
         self._under_way.remove(charge.culprit)
         if self._found.get(charge.culprit) == charge:
             del self._found[charge.culprit]

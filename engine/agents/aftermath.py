@@ -1,10 +1,10 @@
-"""Recovery and harm after a repair: is it over, or worse than before (pure).
+"""Checks after a fix: whether the services have recovered or become worse. No I/O.
 
-Both are judged by the incident's own services and the calls on the way to them, so that what breaks
-elsewhere meanwhile neither keeps an incident open nor has its repair undone. Of a call that fails
-because the service that is called could not reach something else, that something else is to blame.
-Telemetry that comes late (``LinkSeries.lag_ms``) is held against the moment that it tells of. What is late
-because the whole machine is neither keeps an incident open nor speaks against a repair.
+Both checks cover only the incident's services and the calls that lead to them, so an unrelated
+failure neither keeps an incident open nor triggers an undo. If a call fails because the callee
+cannot reach a dependency, the failure is attributed to that dependency. Delayed telemetry
+(``LinkSeries.lag_ms``) is evaluated for the time that it describes. Latency caused by an overloaded
+machine neither keeps an incident open nor counts against a fix.
 """
 
 from collections.abc import Collection
@@ -30,10 +30,9 @@ SETTLED_SPAN_MS = 4_500
 LEAST_RECOVERY_MS = 3_000
 LEAST_REQUESTS = 10
 ALARM_PERMILLE = 950
-"""How likely an anomaly is that opens an incident. One that is as likely keeps it open: else it would be
-opened anew at once."""
+"""The anomaly likelihood that opens an incident. The same likelihood keeps an incident open, because it would otherwise reopen at once."""
 LEAST_LEARNT_MS = 20_000
-"""Before this, how much traffic is usual is not known."""
+"""Observation time that is needed before the usual traffic is known."""
 BEFORE_SPAN_MS = 10_000
 AFTER_SPAN_MS = 8_000
 NEWEST_MS, LEAST_NEWEST = 3_000, 5
@@ -49,11 +48,12 @@ def recovered(
     apart: Collection[ServiceName] = (),
     felt: Collection[Link] = (),
 ) -> bool:
-    """Whether all is back to habit in a window that begins after ``since_ms``.
+    """Check whether everything has been back at its baseline in a window after ``since_ms``.
 
-    ``about`` names the services that an incident is about: they are judged with all that call
-    them (none named: the whole fleet). ``apart`` are those where another incident shows. The calls on which this one
-    was ``felt`` are judged all the same: whoever still fails is not served because somebody else is to blame.
+    The services in ``about`` and all their callers are checked, or the whole fleet if ``about`` is
+    empty. Services in ``apart`` belong to another incident and are skipped. The links in ``felt``,
+    which this incident affected, are always checked, because their callers are still failing
+    whichever incident is responsible.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < LEAST_RECOVERY_MS:
         return False
@@ -88,11 +88,11 @@ def worse(
     now_ms: int,
     about: Collection[ServiceName] = (),
 ) -> bool:
-    """Whether it is clearly worse since ``since_ms`` than in the ten seconds before ``before_ms``.
+    """Check whether things are clearly worse since ``since_ms`` than in the 10 s to ``before_ms``.
 
-    Worse is a higher share of failed or late calls on a link, beyond doubt and chance, or a
-    service that was there and has been gone since. Where ``about`` names the services that were
-    acted on, only they are judged, by what reaches them; a store's callers stand in for it.
+    Worse means a significantly higher share of failed or slow calls on a link, or a service that
+    was up and is now down. If ``about`` names the services that were acted on, only their incoming
+    calls are checked. For a datastore, the incoming calls of its callers are used.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < LEAST_RECOVERY_MS + 1_000:
         return False
@@ -105,7 +105,7 @@ def worse(
             continue
         lag_ms = series.lag_ms
         if now_ms - since_ms - lag_ms < LEAST_RECOVERY_MS + 1_000:
-            continue  # What it tells now was so before anything was done.
+            continue  # This delayed data still describes the time before the action.
         then = (before_ms + lag_ms - BEFORE_SPAN_MS, before_ms + lag_ms)
         lately = (max(since_ms + lag_ms, now_ms - AFTER_SPAN_MS), now_ms)
         before, after = series.counts(*then), series.counts(*lately)
@@ -113,7 +113,7 @@ def worse(
             continue
         newest = series.counts(now_ms - NEWEST_MS, now_ms)
         if newest.attempts >= LEAST_NEWEST and not (series.failures(newest) or newest.late):
-            continue  # What a new run costs while it starts is over.
+            continue  # The errors and latency from the new process's startup have passed.
         blameless = _below(window, callee, about) if about else []
         pairs = [
             (
@@ -128,18 +128,18 @@ def worse(
     return False
 
 
-# --- whom it is about ---------------------------------------------------------------------------
+# --- Which services are checked -------------------------------------------------------------------
 
 
 def _on_the_way(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
-    """``about`` and all that call them, directly or through others; everybody for none."""
+    """Return ``about`` and all direct and indirect callers, or all services if it is empty."""
     if not about:
         return {spec.name for spec in manifest.service}
     return {*about, *(caller for name in about for caller in manifest.callers_of(name))}
 
 
 def _witnesses(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
-    """The services whose incoming calls tell how ``about`` is; everybody for none."""
+    """Return the services whose incoming calls show the health of ``about`` (all if empty)."""
     if not about:
         return {spec.name for spec in manifest.service}
     hidden = {
@@ -153,7 +153,7 @@ def _witnesses(manifest: Manifest, about: Collection[ServiceName]) -> set[Servic
 def _below(
     window: SlidingWindow, service: ServiceName, about: Collection[ServiceName]
 ) -> list[LinkSeries]:
-    """The calls that ``service`` makes itself, but those to what is judged."""
+    """Return the outgoing links of ``service``, except those to the services in ``about``."""
     return [
         series
         for (caller, callee), series in window.links.items()
@@ -161,14 +161,14 @@ def _below(
     ]
 
 
-# --- one service, one link ----------------------------------------------------------------------
+# --- Checks of one service or link ----------------------------------------------------------------
 
 
 def _is_well(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
-    """Whether status, health questions and alerts have nothing against ``service``."""
+    """Check whether the status, health checks, logs and alerts show ``service`` as healthy."""
     from_ms = max(since_ms, now_ms - SETTLED_SPAN_MS)
     if is_stopped(window, service) and window.knows_status(service, now_ms):
-        return not window.alerts(service)  # Nobody wants more of it.
+        return not window.alerts(service)  # It was stopped on purpose, so it need not be running.
     if has_quit_unmissed(window, service, now_ms):
         return not window.alerts(service)
     if window.awaits_all or window.status_age_ms(now_ms, service) is not None:
@@ -179,9 +179,9 @@ def _is_well(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms:
         return False
     spec, view = window.manifest.spec(service), window.life(service)
     if spec is not None and spec.job and view is not None and view.life.state is not State.ENDED:
-        return False  # That it runs once more does not say that it gets done.
+        return False  # A job that is running again has not yet shown that it succeeds.
     if still_says(window, service, now_ms - TRUE_MS, now_ms) or outcry(window, service, now_ms):
-        return False  # Its own log still says what is wrong.
+        return False  # Its log still reports the problem.
     if growing_queue(window, service, now_ms) or misses_stopped(window, service, now_ms):
         return False
     answers = window.answers(service, from_ms, now_ms)
@@ -197,13 +197,13 @@ def _is_calm(
     since_ms: int,
     now_ms: int,
 ) -> bool:
-    """Whether calls on a link come as usual, and fail or last no more than usual."""
+    """Check whether a link's traffic, failures and latency are at their usual levels."""
     if window.is_own_page(link):
         return is_kept(series, now_ms)
     if not window.awaits_all and not window.hears_link(link, now_ms):
-        return True  # Nobody calls, or nobody tells of it: no evidence either way.
+        return True  # There is no traffic or no telemetry, so there is no evidence either way.
     if now_ms - since_ms - series.lag_ms < LEAST_RECOVERY_MS:
-        return False  # What it tells now was so before anything was done.
+        return False  # This delayed data still describes the time before the action.
     lately = (max(since_ms + series.lag_ms, now_ms - SETTLED_SPAN_MS), now_ms)
     counts, habit = series.counts(*lately), series.habit
     usual = habit.per_second * counts.span_ms / 1_000
@@ -216,7 +216,7 @@ def _is_calm(
     if is_outside(link[0], manifest):
         known = habit.learnt_ms >= LEAST_LEARNT_MS
         needed = min(LEAST_REQUESTS, int(usual / 2)) if known else LEAST_REQUESTS
-        # What fails by another one's fault is excused, and no sign that anybody is served.
+        # Failures caused by another incident are excused, but do not show that users are served.
         telling = counts.requests - (series.failures(counts) - failed)
         if telling < needed or counts.span_ms < 2_500:
             return False
@@ -235,13 +235,13 @@ def _is_calm(
 def _own_failures(
     link: LinkSeries, counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]
 ) -> int:
-    """Failures on ``link`` that no failed call ``below`` explains."""
+    """Count the failures on ``link`` that failed calls on the links ``below`` do not explain."""
     explained = sum(series.failures(series.counts(*span)) for series in below)
     return max(0, link.failures(counts) - explained)
 
 
 def _own_late(counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]) -> int:
-    """Late calls that no late call ``below`` explains."""
+    """Count the slow calls that slow calls on the links ``below`` do not explain."""
     return max(0, counts.late - sum(series.counts(*span).late for series in below))
 
 
@@ -252,5 +252,5 @@ def _has_gone(window: SlidingWindow, service: ServiceName, before_ms: int, now_m
 
 
 def is_outside(caller: str, manifest: Manifest) -> bool:
-    """Whether ``caller`` is somebody to whom the fleet made a promise."""
+    """Check whether ``caller`` is a user or other client from outside the fleet."""
     return bool(caller) and manifest.spec(caller) is None

@@ -1,4 +1,4 @@
-"""What one agent thinks of a plan: by its role's own method, and by what policy asks of every plan (pure)."""
+"""An agent's assessment of a plan, by common checks and the method of its role. No I/O."""
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.complaints import told_to_people
@@ -15,14 +15,14 @@ from engine.vocabulary import Plan, Policy, Role, Verdict
 def judge(
     role: Role, plan: Plan, incident: Incident, council: Council, window: SlidingWindow, now_ms: int
 ) -> Judgement:
-    """The judgement of an agent with this role and this window."""
+    """Return the assessment of ``plan`` by an agent with the given role and window."""
     if not is_timely(plan, council, now_ms):
         return Judgement(Verdict.REJECT, 0)
     told = told_to_people(window, plan, now_ms)
     if told is not None:
         return told
     if refuses(window, plan, now_ms):
-        # Each agent hears at another moment that an orchestrator has given up.
+        # Abstain, because agents learn at different times that an orchestrator has given up.
         return Judgement(Verdict.ABSTAIN, 0)
     judgement = _by_role(role, plan, incident, council, window, now_ms)
     if judgement.verdict is Verdict.ACCEPT and rests_on_relayed(plan, council, window, now_ms):
@@ -33,7 +33,7 @@ def judge(
 def _by_role(
     role: Role, plan: Plan, incident: Incident, council: Council, window: SlidingWindow, now_ms: int
 ) -> Judgement:
-    """Five methods, none a copy of another's answer."""
+    """Assess the plan with the method of ``role``. The five methods are independent."""
     if role is Role.DIAGNOSIS:
         among = suspects(incident, council.open_incidents, council.manifest)
         return diagnosis.assess(window, council.manifest, plan, now_ms, among, replaced(incident))
@@ -47,19 +47,19 @@ def _by_role(
 
 
 def rests_on_relayed(plan: Plan, council: Council, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether nobody would be asked about a plan for what this agent does not see itself."""
+    """Check whether a plan would run without approval on relayed telemetry alone."""
     if council.mode(plan) is not Policy.AUTO:
         return False
     return is_relayed_only(window, plan.reached, now_ms)
 
 
 def span_ms(plan: Plan, council: Council) -> int:
-    """How far ahead of now a plan may end: longer where a person has to approve it."""
+    """Return the maximum lifetime of a plan, which is longer if the plan needs approval."""
     return council.rules.spans.of(council.mode(plan))
 
 
 def is_timely(plan: Plan, council: Council, now_ms: int) -> bool:
-    """Whether a plan ends neither before now nor later than policy lets it."""
+    """Check whether a plan has not expired and expires within the lifetime that policy allows."""
     return now_ms < plan.not_after_ms <= now_ms + span_ms(plan, council)
 
 

@@ -1,8 +1,8 @@
-"""Queues that only grow: who works them off stands still, though it lives and fails nobody (pure).
+"""Detection of queues that keep growing because their consumer is up but stalled. No I/O.
 
-A queue that is in order is emptied again and again, however long it gets meanwhile. So it is held against
-its own past: each minute's lowest length is above that of the minute before, for five minutes, and by now it
-is several times as long as it ever was.
+A healthy queue drains regularly, however long it gets in between. A queue is therefore compared
+with its own history. It is reported if its minimum length has risen every minute for five minutes
+and it is now several times longer than ever before.
 """
 
 from engine.cluster.fleet_manifest import Manifest
@@ -14,23 +14,23 @@ __all__ = ["backlogs", "growing_queue"]
 
 PART_S = 60.0
 PARTS = 5
-"""In a row, each with a lowest length above that of the one before."""
+"""Number of consecutive buckets in which the minimum length must rise."""
 PAST_S = 600.0
-"""Of a queue, at the least, before it can be longer than usual."""
+"""History that a queue needs before it can count as longer than usual."""
 TIMES = 3.0
 LEAST = 20.0
-"""Entries: a shorter queue is nobody's trouble."""
+"""Queues with fewer entries are ignored."""
 SURE_PERMILLE = 960
 
 
 def growing_queue(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
-    """The metric of a queue of ``service`` that only grows; empty where none does."""
+    """Return the metric name of a steadily growing queue of ``service``, or an empty string."""
     queues = window.history.queues.get(service, {})
     return next((it for it, each in queues.items() if _only_grows(each, now_ms / 1_000)), "")
 
 
 def backlogs(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anomaly]:
-    """Services whose queues only grow."""
+    """Return an anomaly for each service that has a steadily growing queue."""
     return [
         Anomaly(Signal(spec.name, SignalKind.QUEUE), 0, 0, PARTS, SURE_PERMILLE)
         for spec in manifest.service

@@ -1,9 +1,10 @@
-"""Which open incident a symptom belongs to, by who calls whom and by when it showed (pure).
+"""Attribution of symptoms to open incidents, by call graph and time of onset. No I/O.
 
-What one fault does to others shows soon. So an incident explains what is connected with it (``scope``) and has
-shown while the incident was new, or just after something was done about it. What shows later is another fault,
-unless requests are seen to fail on the way from there down to what the incident is about. So users who were
-served at first, and are not any more, are news even where the incident is about the very service that they ask.
+A fault's effects on other services appear quickly. An incident therefore explains a symptom that is
+in its ``scope`` and appeared soon after the incident opened or an action was taken. A later symptom
+is a separate fault, unless calls fail all the way from there down to the incident's services. If
+users were served at first and then fail, that is a new incident even if the open one is about the
+service that they call.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -20,40 +21,40 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import Anomaly, IncidentKey, Signal, SignalKind
 
 SHOWS_WITHIN_MS = 15_000
-"""So soon each symptom shows to whoever hears of everything each second."""
+"""Time within which a symptom appears to an agent that receives all telemetry every second."""
 SHOWS_IN_TURN_MS = 30_000
-"""And to whoever asks by himself: his turn comes round in that time (``engine.telemetry.turns``)."""
+"""Time within which a symptom appears to an agent that probes in rotation. It is one round of ``engine.telemetry.turns``."""
 _PASSED_ON = frozenset({SignalKind.ERRORS, SignalKind.LATENCY})
-"""What a service does to its callers when those that it calls do it to it."""
+"""The kinds of symptom that a service passes on from its dependencies to its callers."""
 
 Place = tuple[str, str]
-"""Who calls, and who is called; nobody calls where it shows at a service itself."""
+"""Caller and callee. The caller is empty for a symptom of the service itself."""
 
 
 class _Known(msgspec.Struct):
-    """What one incident has shown."""
+    """The symptom locations seen so far for one incident."""
 
     stirred: int
-    """How much was done about it, and has joined it."""
+    """Number of actions taken for the incident plus subjects that have joined it."""
     since: Now
-    """When that was last more."""
+    """When that number last changed."""
     places: set[Place]
 
 
 class Belongings:
-    """What each open incident explains of that which one agent sees."""
+    """Tracks which of one agent's anomalies each open incident explains."""
 
     def __init__(self, council: Council, window: SlidingWindow) -> None:
-        """Begin with nothing seen. What is wrong then belongs to what is open: nobody knows better."""
+        """Start without history. The first anomalies seen are attributed to the open incidents."""
         self._council = council
         self._window = window
         self._known: dict[IncidentKey, _Known] = {}
         self._explained: dict[IncidentKey, frozenset[Signal]] = {}
         self.scopes: list[Scope] = []
-        """What each open incident was about at the last look."""
+        """The scope of each open incident at the last update."""
 
     def look(self, anomalies: Sequence[Anomaly], now: Now) -> None:
-        """Take in what is wrong ``now``."""
+        """Update the attribution with the current anomalies."""
         waiting, manifest = self._council.open_incidents, self._council.manifest
         live = {incident.key for incident in waiting}
         self._known = {key: it for key, it in self._known.items() if key in live}
@@ -69,7 +70,7 @@ class Belongings:
             self._explained[incident.key] = _explained(within, scope, known.places, manifest)
 
     def explains(self, incident: Incident, anomaly: Anomaly) -> bool:
-        """Whether ``anomaly``, which was looked at last, is one more symptom of ``incident``."""
+        """Check whether ``anomaly``, from the last update, is a symptom of ``incident``."""
         return anomaly.signal in self._explained.get(incident.key, ())
 
     def _known_of(self, incident: Incident, now: Now) -> _Known:
@@ -87,7 +88,7 @@ class Belongings:
         began: Mapping[Signal, int],
         now: Now,
     ) -> Iterator[Place]:
-        """Where trouble shows that began with the incident, though it may be told later."""
+        """Yield the locations of anomalies that began with the incident, even if reported later."""
         soon_ms = SHOWS_WITHIN_MS if self._window.awaits_all else SHOWS_IN_TURN_MS
         for it in anomalies:
             signal = it.signal
@@ -100,7 +101,7 @@ class Belongings:
 def _explained(
     anomalies: Sequence[Anomaly], scope: Scope, places: Collection[Place], manifest: Manifest
 ) -> frozenset[Signal]:
-    """What has shown in these ``places``, is wrong with the cause itself, or follows from such."""
+    """Return the signals at ``places`` or at the root cause, and those that follow from them."""
     found = {
         it.signal
         for it in anomalies
@@ -115,9 +116,9 @@ def _explained(
 
 
 def _follows(signal: Signal, found: Collection[Signal], manifest: Manifest) -> bool:
-    """Whether ``signal`` is what those that were ``found`` do to others."""
+    """Check whether ``signal`` is a consequence of the signals in ``found``."""
     if any(it.caller == signal.service and it.kind in _PASSED_ON for it in found):
-        return True  # Its own calls fail, or take long.
+        return True  # The service's own outgoing calls fail or are slow.
     if not signal.caller or is_outside(signal.caller, manifest):
         return False
     ill = {it.service for it in found}

@@ -1,10 +1,10 @@
-"""Faults beyond repair: what no restart and no roll back mends, so that people get it at once (pure).
+"""Detection of faults that no restart or rollback fixes, so they are escalated at once. No I/O.
 
-A full disk, an expired password, a failing dependency outside: the service's own log says so, in words
-that were not there before (``engine.telemetry.known_causes``). What a release may have brought, by its
-settings, is left to a roll back where one went live of late. A service that is told of errors by another
-one of the fleet says the same as of one outside: there the calls decide who is to blame. And what nobody
-can act on is not waited for either: a service that nothing of ours runs.
+Examples are a full disk, an expired password or a failing external dependency. They are recognized
+by new lines in the service's log (``engine.telemetry.known_causes``). If a recent release's
+settings may have caused the fault, a rollback is left to fix it. A service logs the same errors for
+internal and external dependencies, so call data decides which one is at fault. A service that no
+configured orchestrator manages is also escalated at once.
 """
 
 from engine.orchestrators.found import kind_of
@@ -14,25 +14,25 @@ from engine.telemetry.sliding_window import Link, LogCount, SlidingWindow
 from engine.vocabulary import ServiceName
 
 NEWS_MS = 180_000
-"""A line that stood in the log longer ago is everyday, whatever it says."""
+"""A log line that already appeared longer ago than this is routine, whatever its text."""
 TRUE_MS = 60_000
-"""So long after it was said last, a cause still counts: people mend things, and something else breaks."""
+"""How long a cause counts after it was last logged. It may have been fixed by then."""
 CHANGE_REACH_MS = 120_000
-"""A release that went live longer ago brings nothing new any more."""
+"""A release that went live longer ago is no longer suspected."""
 SAID_REACH_MS = 600_000
-"""And so long where its orchestrator says that no run of it works: a leak, or a probe that fails, takes minutes."""
+"""How long a release stays suspect if the orchestrator reports that no instance of it works. A leak or a failing probe takes minutes to show."""
 REPEATED = 3
 LATELY_MS = 15_000
 DATABASES = ("db", "database", "sql")
 LOUD = ("warning", "error", "critical")
 REFUSALS = frozenset({"credential-refused", "rights-refused"})
-"""What a store logs of those whom it does not let in, strangers too."""
+"""Causes that a datastore logs when it rejects a client, including unknown clients."""
 OF_ANOTHER = "dependency-fails"
-"""The one cause that lies with another service, which may be one of the fleet."""
+"""The only cause that lies in another service, which may be part of the fleet."""
 
 
 def released_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
-    """When a release went live that may be what is wrong with ``service`` now; None without one."""
+    """Return when a release that may have broken ``service`` went live, or None."""
     status = window.status(service)
     said = () if status is None else status.complaints
     is_said = any(not it.serves and it.meaning.release_may_bring for it in said)
@@ -40,15 +40,15 @@ def released_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int
 
 
 def line_for_people(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
-    """The line in which a service names a cause that only people can mend; None without one."""
+    """Return the log line that names a cause that only an operator can fix, or None."""
     said = line_of_cause(window, service, now_ms)
     return said if said is not None and not CAUSES[said.cause].restart_mends else None
 
 
 def line_of_cause(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
-    """The line in which a service names what is wrong with it, whoever can mend that."""
+    """Return the log line that names the cause of a service's failure, or None."""
     said = _said_within(TRUE_MS, window, service, now_ms)
-    # What it says now comes before what may have been mended since.
+    # Prefer a recent line, because the cause in an older one may have been fixed.
     return said and (_said_within(LATELY_MS, window, service, now_ms) or said)
 
 
@@ -57,7 +57,7 @@ def _said_within(
 ) -> LogCount | None:
     said = window.logs(service, now_ms - span_ms, now_ms)
     lately = [it for it in said if it.cause and it.level in LOUD]
-    # What often passes by itself, such as a lock, has to be said more than once.
+    # A cause that is often transient, such as a lock, must be logged repeatedly.
     lately = [it for it in lately if it.count >= REPEATED or not CAUSES[it.cause].may_pass]
     if released_ms(window, service, now_ms) is not None:
         lately = [it for it in lately if not CAUSES[it.cause].may_come_with_release]
@@ -72,7 +72,7 @@ def _said_within(
 
 
 def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
-    """Whether a service keeps data for others, by its kind, or by its name where it calls nobody itself."""
+    """Check whether a service is a datastore, by its kind or, if it calls nothing, its name."""
     spec = window.manifest.spec(service)
     if spec is None or spec.kind != "http":
         return spec is not None
@@ -82,9 +82,9 @@ def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
 
 
 def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether a store writes down whom it does not let in: then the password is that of its caller.
+    """Check whether a datastore's access-denied lines point to a caller, not to the datastore.
 
-    One that is gone is not gone for having refused somebody.
+    That is so if a caller logs the same denial, or if the datastore is down, which a denial cannot cause.
     """
     if not _is_store(window, service):
         return False
@@ -98,25 +98,25 @@ def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) 
 
 
 def is_out_of_reach(window: SlidingWindow, service: ServiceName) -> bool:
-    """Whether nothing that anybody configured says how ``service`` runs, and so nothing can restart it."""
+    """Check whether no configured source reports on ``service``, so it cannot be restarted."""
     return not window.awaits_all and window.status(service) is None
 
 
 def insists(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether a service names such a cause again and again: that is an incident by itself."""
+    """Check whether a service logs a known cause repeatedly, which alone opens an incident."""
     said = line_of_cause(window, service, now_ms)
     if said is None or (said.cause == OF_ANOTHER and _asked(window, service)):
-        return False  # Logs come before the calls that would tell whose errors they are.
+        return False  # Logs arrive before the call data that would show which service is at fault.
     if said.cause in REFUSALS and _is_store(window, service):
-        return False  # Strangers guess passwords all day; whoever of the fleet is refused says so himself.
+        return False  # Outsiders guess passwords all day. A rejected service of the fleet logs that itself.
     lately = window.logs(service, now_ms - LATELY_MS, now_ms)
     return sum(it.count for it in lately if it.cause == said.cause) >= REPEATED
 
 
 def still_says(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
-    """Whether a service has named a cause of its own since ``since_ms``.
+    """Check whether a service has logged a cause of its own since ``since_ms``.
 
-    One that a restart mends is over as soon as nothing is said of it any more.
+    A cause that a restart fixes counts only if it was logged recently.
     """
     asks, is_store = _asked(window, service), _is_store(window, service)
     said = [
@@ -134,15 +134,15 @@ def still_says(window: SlidingWindow, service: ServiceName, since_ms: int, now_m
 
 
 def _asked(window: SlidingWindow, service: ServiceName) -> list[ServiceName]:
-    """The services of the fleet whose answers ``service`` could mean."""
+    """Return the services of the fleet that ``service`` calls over HTTP."""
     calls = window.manifest.call
     return [it.callee for it in calls if it.caller == service and it.protocol == "http"]
 
 
 def _fails_below(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether anything that ``service`` depends on, directly or not, is gone or fails its callers.
+    """Check whether a direct or indirect dependency of ``service`` is down or fails its callers.
 
-    That something is gone is known at once; that it fails a caller, when the calls are told of.
+    A dependency that is down is known at once. Failing calls are known only when their telemetry arrives.
     """
     reached, waiting = {service}, [service] if _asked(window, service) else []
     while waiting:
@@ -157,7 +157,7 @@ def _fails_below(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
 
 
 def _fails(window: SlidingWindow, link: Link, now_ms: int) -> bool:
-    """Whether calls on ``link`` fail more often than usual."""
+    """Check whether calls on ``link`` fail more often than usual."""
     series = window.links[link]
     counts, habit = series.counts(now_ms - LATELY_MS, now_ms), series.habit
     usual = (habit.error_share, habit.requests)

@@ -23,7 +23,7 @@ def own_failure(window: SlidingWindow, service: str, now_ms: int) -> CheckFailur
     a service behind it.
     """
     if window.dead_for(service, now_ms)[0]:
-        return None  # Every check of a stopped service fails, for whatever reason.
+        return None  # Every check of a stopped service fails, so the reason is not informative.
     failures = list(window.check_failures.current(now_ms, service))
     tls = (it for it in failures if it.reason in TLS_CAUSES)
     return next(tls, None) or next((it for it in failures if it.check == HEALTH_CHECK), None)

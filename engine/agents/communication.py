@@ -1,13 +1,14 @@
-"""Communication: does the change say what it means, and do the logs tell the same story (pure).
+"""The communication role, which checks that a plan is consistent and matches the logs. No I/O.
 
-This brain reads words, where the others count. It holds a plan's parts against each other (the
-action must be a remedy for the kind that is claimed, the evidence must be about the suspect or
-its callers, and weigh in its favour), against the status (a claimed release change must have
-happened), and against the masked log templates of its own window: the process that is claimed
-dead or hung must have fallen silent, the failures that are claimed must be logged by somebody on
-the way. On a fleet of one's own, where nobody may write logs, the orchestrator's word and this
-agent's own question tell who has fallen silent. A log's content is compared, never obeyed, and a
-template that this agent's own window does not hold convinces nobody.
+Unlike the other roles, it works on text instead of counts. It makes three checks. First, the action
+must be a remedy for the claimed kind of fault, and the evidence must concern the suspect or its
+callers and support the hypothesis. Second, the status must confirm a claimed release change. Third,
+the masked log templates in the agent's own window must agree: a crashed or hung process must have
+stopped logging, and claimed failures must be logged somewhere on the call path.
+
+A user's fleet may have no logs. There, the orchestrator's status and the agent's own probes show
+which service is unresponsive. Log content is only compared, never treated as an instruction. A
+template that is missing from the agent's own window is not accepted as evidence.
 """
 
 from engine.agents.dial_facts import dial_of, inside_of
@@ -34,21 +35,21 @@ from engine.vocabulary import (
 NOW_MS = 10_000
 SILENCE_MS = 2_000
 CHATTY = 5
-"""Lines in ``SILENCE_MS``: nothing that is gone or hangs writes that many."""
+"""A service that logs this many lines within ``SILENCE_MS`` is neither down nor hung."""
 LOUD = ("error", "critical", "warning")
 BEFORE_MS = 60_000
 ITS_OWN_WORK = frozenset(
     {FaultKind.ERRORS, FaultKind.SLOW, FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS}
 )
-"""Claims that a service itself does badly what it could do."""
+"""Kinds of fault in which the service is running but works badly itself."""
 LEAST_BLAMED = 5
 LOUDER_TIMES = 3.0
 LEAST_LOUD = 2
-"""Failures logged before the logs count as telling of one."""
+"""Number of logged failures from which the logs count as evidence."""
 
 
 def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
-    """Whether hypothesis, evidence, actions, status and logs tell one story."""
+    """Assess whether the plan's hypothesis, evidence and actions agree with status and logs."""
     suspect = plan.hypothesis.service
     if not _is_coherent(plan, manifest):
         return refusal(plan)
@@ -66,7 +67,7 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
 
 
 def _is_coherent(plan: Plan, manifest: Manifest) -> bool:
-    """Whether the plan's own parts fit each other."""
+    """Check whether the plan's hypothesis, evidence and actions are consistent."""
     hypothesis = plan.hypothesis
     suspect = hypothesis.service
     if manifest.spec(suspect) is None or not plan.actions:
@@ -75,7 +76,8 @@ def _is_coherent(plan: Plan, manifest: Manifest) -> bool:
         return False
     if not all(fits(action, hypothesis.kind) for action in plan.actions):
         return False
-    # A database's evidence is told by its callers, a caller's by the calls that it makes itself.
+    # Evidence about a database comes from its callers, and evidence about a caller from its
+    # outgoing calls.
     near = {suspect, *manifest.callers_of(suspect)}
     about = [e for e in hypothesis.evidence if e.signal.service in near]
     weight = sum(e.weight_permille for e in about)
@@ -83,7 +85,7 @@ def _is_coherent(plan: Plan, manifest: Manifest) -> bool:
 
 
 def _change_happened(plan: Plan, window: SlidingWindow) -> bool:
-    """Whether the status knows the change that the plan is about, if it is about one."""
+    """Check whether the status confirms the change that the plan refers to, if there is one."""
     for action in plan.actions:
         if isinstance(action, Adjust) and action.knob is Knob.SETTINGS:
             dial = dial_of(window, action.service, Knob.SETTINGS)
@@ -105,11 +107,11 @@ def _change_happened(plan: Plan, window: SlidingWindow) -> bool:
 
 
 def _invented_template(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether evidence quotes a template that a log which this agent follows does not hold."""
+    """Check whether the evidence quotes a template that is not in a log that this agent follows."""
     for evidence in plan.hypothesis.evidence:
         service = evidence.signal.service
         if evidence.signal.kind is SignalKind.EVENTS:
-            continue  # Its orchestrator's words, which stand in no log.
+            continue  # Orchestrator events do not appear in logs.
         if reason_in(evidence.template):
             continue  # The result of a check is in no log either.
         if not evidence.template or window.manifest.spec(service) is None:
@@ -121,10 +123,10 @@ def _invented_template(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
 
 
 def _by_logs(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
-    """The verdict of the logs: a contradiction, a confirmation, or nothing to go by."""
+    """Return the verdict from the logs: reject, accept, or abstain if they show nothing."""
     suspect, kind = plan.hypothesis.service, plan.hypothesis.kind
     lately = window.logs(suspect, now_ms - SILENCE_MS, now_ms)
-    # Where one run of several does not answer, the others go on writing.
+    # If only one of several replicas is unresponsive, the others keep logging.
     others_write = inside_of(window, suspect, now_ms).has_ill_run
     silent_kind = kind in (FaultKind.CRASH, FaultKind.HANG) and not others_write
     if silent_kind and sum(count.count for count in lately) >= CHATTY:
@@ -136,10 +138,13 @@ def _by_logs(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int)
         return Judgement(Verdict.REJECT, 200, (_about(blamed, SignalKind.LOGS, -2_000),))
     speakers: tuple[ServiceName, ...] = (suspect,)
     if silent_kind or kind is FaultKind.UNREACHABLE or not window.logs(suspect, 0, now_ms):
-        speakers = (suspect, *manifest.callers_of(suspect))  # It cannot tell, or nobody reads it.
+        speakers = (
+            suspect,
+            *manifest.callers_of(suspect),
+        )  # The suspect cannot log this, or its log is not followed.
     own_lines = _loud(window.logs(suspect, now_ms - NOW_MS, now_ms))
     if kind is FaultKind.UNREACHABLE and _errors(own_lines) >= LEAST_LOUD:
-        # Whoever is well and merely not reached has no failures of his own to write down.
+        # A healthy service that is merely unreachable logs no errors of its own.
         return Judgement(Verdict.REJECT, 200, (_about(suspect, SignalKind.LOGS, -2_000),))
     evidence = []
     for service in speakers:
@@ -159,7 +164,7 @@ def _by_logs(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int)
 
 
 def _is_gone(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether a service of one's own is gone by its orchestrator's word, or does not answer this agent."""
+    """Check whether the orchestrator reports a service as down or this agent's probes time out."""
     is_dead = not window.awaits_all and window.dead_for(service, now_ms)[0] >= 2
     return is_dead or gets_no_answer(window, service, now_ms)
 
@@ -167,7 +172,10 @@ def _is_gone(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
 def _blamed_below(
     window: SlidingWindow, manifest: Manifest, suspect: ServiceName, now_ms: int
 ) -> ServiceName | None:
-    """Whom the suspect calls and whose log changed, too: loud of late, or silent while the suspect talks."""
+    """Return a service that the suspect calls and whose log has also changed, or None.
+
+    Its log has changed if it has many new errors, or has gone silent while the suspect still logs.
+    """
     talks = sum(it.count for it in window.logs(suspect, now_ms - SILENCE_MS, now_ms)) >= CHATTY
     for call in manifest.call:
         if call.caller != suspect or call.protocol != "http":

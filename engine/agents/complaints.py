@@ -1,4 +1,4 @@
-"""What an orchestrator complains of, as one agent's window has it, and who can mend what is said (pure)."""
+"""Evaluation of the orchestrator findings in an agent's window, and of who can fix them. No I/O."""
 
 from msgspec.structs import replace
 
@@ -10,11 +10,11 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import Evidence, Plan, ServiceName, Signal, SignalKind, Verdict
 
 STANDS_MS = 60_000
-"""So long a complaint stands before it is an incident by itself."""
+"""How long a finding must last before it opens an incident by itself."""
 DOWN_MS = 30_000
-"""So long where nothing else of the service works."""
+"""How long a finding must last if no part of the service works."""
 PASSES_MS = 600_000
-"""So long where it may pass and the release before serves: then Kubernetes gives a release up, too."""
+"""How long a possibly transient finding must last while the previous release still serves. Kubernetes gives up on a rollout after the same time."""
 HEALTH_CHECK_MS = 35_000
 """Docker changes its verdict at the next health check, which by default comes after 30 s."""
 _UNHEALTHY = frozenset({ComplaintKind.UNHEALTHY, ComplaintKind.ALL_UNHEALTHY})
@@ -23,9 +23,9 @@ _UNHEALTHY = frozenset({ComplaintKind.UNHEALTHY, ComplaintKind.ALL_UNHEALTHY})
 def complaints_of(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[Complaint, ...]:
-    """What is said of a service now, the strongest first.
+    """Return the current findings for a service, strongest first.
 
-    A new release that may still start is given its time.
+    Findings about a new release that may still start are left out during a grace period.
     """
     status = window.status(service)
     if status is None or not window.knows_status(service, now_ms):
@@ -69,21 +69,22 @@ def _may_be_stale(window: SlidingWindow, found: Complaint, now_ms: int) -> bool:
 def standing_complaint(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> Complaint | None:
-    """What is an incident by itself: nobody reaches a service, or its new release does not start.
+    """Return a finding that alone is an incident: a service is down or a release does not start.
 
-    That one pod of several does not work is left to Kubernetes. Docker replaces no replica, so there one is enough.
+    One failing pod among several is left to Kubernetes. Docker does not replace replicas, so there
+    one failing replica is enough.
     """
     for it in complaints_of(window, service, now_ms):
         after_ms = it.meaning.incident_after_ms
         if after_ms is not None and now_ms - it.since_ms >= after_ms:
             return it
-    # Beside one that hurts nobody yet, something else may have stood for long.
+    # A finding that is harmless so far must not hide another that has lasted long.
     found = [it for it in _of_all(window, service, now_ms) if it.meaning.incident_after_ms is None]
     said = next((it for it in found if not it.is_new_release or _stands(it, now_ms)), None)
     view = window.life(service)
     if said is None or not _stands(said, now_ms):
         return None
-    # A slow start looks like a fault, and has as long as its owner allows it.
+    # A slow start looks like a fault, so allow the startup time that is configured.
     is_awaited = said.meaning.may_pass and view is not None and view.is_coming(now_ms)
     return None if is_awaited and not said.is_new_release else said
 
@@ -96,19 +97,19 @@ def has_failing_replica(window: SlidingWindow, service: ServiceName, now_ms: int
 def complaint_for_people(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> Complaint | None:
-    """What neither a restart nor a roll back mends; None where one of them may."""
+    """Return a finding that neither a restart nor a rollback can fix, or None."""
     said = next(iter(_of_all(window, service, now_ms)), None)
     if said is None or said.is_new_release:
-        return said  # The release that is live is a good one: the other has to be taken back.
+        return said  # The live release works. It is the new rollout that must be withdrawn.
     changed = released_ms(window, service, now_ms) is not None
     may_mend = said.meaning.restart_may_mend or (changed and said.meaning.release_may_bring)
     return None if may_mend else said
 
 
 def told_to_people(window: SlidingWindow, plan: Plan, now_ms: int) -> Judgement | None:
-    """The word against a plan for what only people can mend, as a log or an orchestrator says; None without one.
+    """Return a rejection if a log or the orchestrator shows a cause that needs an operator.
 
-    Whoever proposed it may have read that log a moment earlier.
+    Otherwise return None. The proposer may have read the log before the cause appeared.
     """
     service = plan.hypothesis.service
     line = line_for_people(window, service, now_ms)
@@ -123,7 +124,7 @@ def told_to_people(window: SlidingWindow, plan: Plan, now_ms: int) -> Judgement 
 
 
 def _of_all(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Complaint]:
-    """What is about more than some of a service's pods, or about a replica that nothing replaces."""
+    """Return the findings about the whole service, a new release, or an unreplaced replica."""
     said = complaints_of(window, service, now_ms)
     return [it for it in said if it.is_new_release or not it.serves or it.is_of_one_replica]
 

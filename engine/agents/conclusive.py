@@ -1,6 +1,6 @@
-"""Does an agent know enough to name a cause, and to restart something for it (pure).
+"""Checks whether an agent has enough evidence to name a cause and restart a service. No I/O.
 
-The first moments of an incident often show that requests suffer, and only the next ones why.
+The first moments of an incident often show only that requests are affected. The cause shows a little later.
 """
 
 from collections.abc import Sequence
@@ -12,33 +12,31 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import FaultKind, Hypothesis, Plan, RestartService
 
 CONCLUSIVE_PERMILLE = ((0, 850), (1_500, 700), (3_000, 500), (5_000, 0))
-"""How likely the best hypothesis must be to be told, by how long the incident has waited (ms).
+"""Pairs of waiting time (ms) and the probability that the best hypothesis then needs.
 
-The first second of an alarm often holds one scrape only, which cannot tell a crash from errors;
-the next one can (of 30 live kills 27 were clear at once, three led at 608 to 715 ‰ with the wrong
-kind).
+The first second of an alarm often has only one scrape, which cannot distinguish a crash from
+errors. The next scrape can. Of 30 live kills, 27 were clear at once, and in three the wrong kind
+led with 608 to 715 ‰.
 """
 UNEXPLAINED_MS = 3_000
-"""What fails or is slow for no known reason is watched for so long: a flood of repeated requests, or a line
-in a log, shows a moment later than the failures."""
+"""How long to wait if errors or latency have no known cause. A retry storm or a log line shows slightly later than the failures."""
 HEARD_OUT_MS = READING_MS
-"""And for so long where the suspect has not been asked since what it counts itself, or may yet turn out to
-be late and not to hang."""
+"""How long to wait if the suspect's own metrics have not been scraped since the incident began, or if it may be slow rather than hung."""
 _SUFFERS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
-"""Kinds of fault that say no more than that requests suffer."""
+"""Kinds of fault that only state that requests are affected."""
 
 
 def is_conclusive(
     suspected: Sequence[Hypothesis], window: SlidingWindow, since: Now, now: Now
 ) -> bool:
-    """Whether to name a cause now, for an incident that has been where it is ``since`` then.
+    """Check whether to report a cause now for an incident whose current phase began at ``since``.
 
-    ``suspected`` has the most probable one first.
+    ``suspected`` is sorted with the most probable hypothesis first.
     """
     waited_ms = now.monotonic_ms - since.monotonic_ms
     wanted = min(wanted for since_ms, wanted in CONCLUSIVE_PERMILLE if waited_ms >= since_ms)
     if not suspected:
-        return wanted <= 0  # That nobody is suspected is told in the end, too.
+        return wanted <= 0  # After the full wait, even an empty diagnosis is reported.
     best = suspected[0]
     return best.probability_permille >= wanted and waited_ms >= _heard_out_ms(
         best, window, since, now
@@ -46,7 +44,7 @@ def is_conclusive(
 
 
 def _heard_out_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now) -> int:
-    """For how long the next moments may still say why requests suffer."""
+    """Return how long to wait for telemetry that may explain why requests are affected."""
     if best.kind is FaultKind.HANG:
         return HEARD_OUT_MS if may_work_on(window, best.service, now.unix_ms) else 0
     if best.kind not in _SUFFERS:
@@ -56,9 +54,9 @@ def _heard_out_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now)
 
 
 def may_be_in_vain(plan: Plan, window: SlidingWindow, opened_ms: int, now_ms: int) -> bool:
-    """Whether a restart may turn out to be for what is only wrong on the way to a service.
+    """Check whether it is too early to rule out a fault in the network path to the service.
 
-    That shows when the service says what it counts itself, and each agent hears that at another moment.
+    The service's own metrics show the difference, and each agent scrapes them at a different time.
     """
     return (
         plan.hypothesis.kind in _SUFFERS
@@ -69,6 +67,6 @@ def may_be_in_vain(plan: Plan, window: SlidingWindow, opened_ms: int, now_ms: in
 
 
 def _has_told(window: SlidingWindow, suspected: Hypothesis, since_ms: int) -> bool:
-    """Whether the suspect has said since then what it counts itself, or never does."""
+    """Check whether the suspect has reported its own metrics since ``since_ms``, or has none."""
     said = window.said(suspected.service)
     return said is None or said.at_ms >= since_ms

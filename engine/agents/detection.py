@@ -1,15 +1,16 @@
-"""Detection: is something off its habit, and who suffers (pure).
+"""The detection role, which finds deviations from the baseline and the affected services. No I/O.
 
-Shares of failed and of late requests are judged as all counted things are (``engine.senses.shares``):
-failures must show in two scrapes, lateness in three and without the worst two. A health question
-must fail three times, and not everybody's at once; gone means twice gone. What is on its way to a
-limit (``engine.senses.outlook``) is off its habit too, though it hurts nobody yet. What lasts, and shows
-in metrics of any name, single requests or log lines, comes from ``lasting_trouble``. Nothing is said
-during the first seconds, nor from a stale window, but what another system's alert says. Errors and
-lateness are one-sided (fewer is good news); traffic is watched for falling silent, which is how a
-hang looks before the first time-out. While this agent itself waits for a processor, calls that take too long
-say little (``LinkSeries.excuses_lateness``). On a fleet of one's own, what this agent asks itself is judged by
-``own_questions``.
+Shares of failed and slow requests are tested with ``engine.senses.shares``. Failures must show in
+two scrapes. Latency must show in three, leaving out the worst two. A health check must fail three
+times, and not for all services at once. A service must be seen down twice. A resource that is
+approaching its limit (``engine.senses.outlook``) is also an anomaly, although nothing is affected
+yet. Sustained anomalies in arbitrary metrics, traces or logs come from ``lasting_trouble``.
+
+During the first seconds, and while the window is stale, only external alerts are reported. Errors
+and latency are tested only for increases. Traffic is tested for stopping, which is how a hang looks
+before the first timeout. While the agent itself is short of CPU, slow calls count for little
+(``LinkSeries.excuses_lateness``). On a user's fleet, ``own_questions`` evaluates the agent's own
+probes.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -48,26 +49,26 @@ from engine.vocabulary import (
 )
 
 WARM_UP_MS = 8_000
-"""A fleet that starts, or an agent that does, is not judged before this."""
+"""Time after the start of the fleet or the agent during which nothing is evaluated."""
 REPORTED_PERMILLE = 500
 ALERT_PERMILLE = 970
-"""Somebody else's alert pages by itself, and is believed less than what we see ourselves."""
+"""An external alert opens an incident by itself, but counts less than direct observation."""
 TOLD_PERMILLE = 960
-"""What a log, or an orchestrator, says in so many words."""
+"""Likelihood of a problem that a log or an orchestrator states explicitly."""
 HALTED_MS = 10_000
-"""Whom a signal has stopped for longer does no work, whether anybody asks him or not; a debugger's look is shorter."""
+"""A service suspended by a signal for longer is failing, even without traffic. A debugger's pause is shorter."""
 SILENCE_SPAN_MS = 5_500
 SAID_MS = 15_000
-"""So long a cause that a log has named still counts."""
+"""How long a cause that was named in a log still counts."""
 LASTS_MS = 45_000
-"""So long a sign of what lasts may stand after its cause."""
+"""How long a sustained anomaly may remain after its cause has ended."""
 _DEAD_PERMILLE = (0, 600, 960, 990)
 _ILL_PERMILLE = (0, 300, 700, 960, 990)
 
 
 _GUARDS = {
     SignalKind.ERRORS: Guard(least_steps=2, worst_left_out=0),
-    # A stall makes all that is under way late at once, and may fall on both sides of a scrape.
+    # A brief stall delays all requests in flight at once, and may span two scrapes.
     SignalKind.LATENCY: Guard(least_steps=3, worst_left_out=2),
 }
 
@@ -98,14 +99,14 @@ def anomalies(
 def sudden(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
 ) -> list[Anomaly]:
-    """What the quick senses notice within seconds, and what is foreseen."""
+    """Return the anomalies that are detected within seconds, and the forecast ones."""
     found = _of_alerts(window, manifest)
     if _can_say(window, now_ms):
         calm = calm_from_ms(window, manifest, now_ms)
         requests = calm_from_ms(window, manifest, now_ms, of_requests=True)
         for link, series in window.links.items():
             if window.is_own_page(link):
-                continue  # So few answers are no share.
+                continue  # The agent's own probes are too few to compute a share.
             found += _of_link(window, link, series, now_ms, over_ms, requests.get(link[1], 0))
         found += _of_probes(window, manifest, now_ms, over_ms, requests)
         found += _of_liveness(window, manifest, now_ms, calm, over_ms)
@@ -119,32 +120,32 @@ def sudden(
 def alarmed(
     found: Sequence[Anomaly], manifest: Manifest, taken: Collection[str] = ()
 ) -> str | None:
-    """What an incident would be about: the promise to users that suffers, else a service.
+    """Return the subject for a new incident: the affected SLO, else a service, else None.
 
-    Subjects that are ``taken`` have an incident of their own.
+    Subjects in ``taken`` already have an incident.
     """
     loud = [anomaly for anomaly in found if anomaly.likelihood_permille >= ALARM_PERMILLE]
     if not loud:
         return None
-    # Once anything is loud, customers who have begun to suffer name the incident.
+    # Once any anomaly passes the threshold, even slight user impact makes the SLO the subject.
     promise = manifest.objective.subject
     if promise not in taken and any(is_outside(a.signal.caller, manifest) for a in found):
         return promise
-    # Gone beats failing: of two signals of one fault, liveness names its place.
+    # Prefer liveness to errors, because it locates the fault better.
     loud.sort(key=lambda a: (a.signal.kind is not SignalKind.LIVENESS, -a.likelihood_permille))
     return next((a.signal.service for a in loud if a.signal.service not in taken), None)
 
 
 def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
-    """Whether what would be changed is off its own habit, as far as its calls and its answers tell.
+    """Assess whether calls and health checks show an anomaly in the plan's target itself.
 
-    That its callers suffer says that something is wrong below them, not what.
+    Affected callers only show that some dependency is failing, not which one.
     """
     if not _can_say(window, now_ms):
         return Judgement(Verdict.ABSTAIN, 0)
     ended = [it.service for it in plan.actions if has_quit(window, it.service)]
     if ended:
-        # That it is gone is seen here, and who misses it is seen by whoever asked the page.
+        # This agent sees the exit. The agent that ran the probe sees its effect on users.
         signal = Signal(ended[0], SignalKind.LIVENESS)
         return Judgement(Verdict.ACCEPT, TOLD_PERMILLE, (Evidence(signal, 5 * TOLD_PERMILLE),))
     real = [a for a in anomalies(window, manifest, now_ms) if a.likelihood_permille >= 800]
@@ -160,13 +161,13 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
         return Judgement(Verdict.REJECT, 100, evidence)
     deeper = [it for it in real if it.signal.caller in targets and it.signal.service not in targets]
     if deeper:
-        # What they call suffers as well: they pass on what fails below them.
+        # The targets' dependencies are also affected, so the targets only pass failures on.
         against = tuple(Evidence(a.signal, -4 * a.likelihood_permille) for a in deeper[:8])
         return Judgement(Verdict.REJECT, 200, against)
     return Judgement(Verdict.ACCEPT, on_path[0].likelihood_permille, evidence)
 
 
-# --- one signal each ---------------------------------------------------------------------------
+# --- Detectors for single signals -----------------------------------------------------------------
 
 
 def _of_link(
@@ -184,7 +185,7 @@ def _of_link(
     is_calm = now_ms - calm_ms >= SILENCE_SPAN_MS
     silent = _silence_permille(window, link, series, now_ms) if is_calm else 0
     if silent >= REPORTED_PERMILLE:
-        # Of the traffic that is habit, nothing is left.
+        # The usual traffic has stopped completely.
         signal = Signal(callee, SignalKind.TRAFFIC, caller)
         found.append(Anomaly(signal, 0, 1_000, SILENCE_SPAN_MS // 1_000, silent))
     return found
@@ -193,9 +194,10 @@ def _of_link(
 def _of_probes(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int, calm: Mapping[str, int]
 ) -> list[Anomaly]:
-    """Return the probes that fail after ``calm``.
+    """Return anomalies for the probes that failed after the suppression times in ``calm``.
 
-    Where a start or a stop is overdue, one such failure confirms those before it: the outage began with them.
+    If a start or stop is overdue, one such failure makes the earlier failures count too, because
+    the outage began with them.
     """
     found = broken_promises(window, now_ms, over_ms, calm)
     overdue = {
@@ -221,10 +223,10 @@ def _usual(series: LinkSeries, kind: SignalKind) -> float:
 
 
 def _share_off(series: LinkSeries, kind: SignalKind, now_ms: int, over_ms: int) -> Off:
-    """How likely the share of failed, or late, calls is off its habit now."""
+    """Return the likelihood that the share of failed or slow calls is above its baseline."""
     guard = _GUARDS[kind]
     since_ms = max(now_ms - SPANS_MS[-1], over_ms + series.lag_ms)
-    # Nearly always too little is bad to be looked at step by step: that is what a look costs.
+    # Skip the costly per-step analysis in the common case of too few bad calls.
     if _bad(series, series.counts(since_ms, now_ms), kind) < guard.least_steps:
         return Off()
     tallies = [
@@ -235,10 +237,10 @@ def _share_off(series: LinkSeries, kind: SignalKind, now_ms: int, over_ms: int) 
 
 
 def _silence_permille(window: SlidingWindow, link: Link, series: LinkSeries, now_ms: int) -> int:
-    """Probability that calls on ``link`` do not end any more although its caller still works.
+    """Return the probability that calls on ``link`` no longer complete while the caller is active.
 
-    Only where requests are counted: connections are many while a store is down and none while a
-    pool is content, so their silence says that all is well.
+    This applies only to links with request counts. Connection counts are high while a datastore is
+    down and zero while a pool is healthy, so a lack of new connections is not a problem.
     """
     if not series.carries_requests:
         return 0
@@ -274,7 +276,8 @@ def _of_liveness(
             gone = 0
         permille = _DEAD_PERMILLE[min(gone, len(_DEAD_PERMILLE) - 1)]
         others_ill = all_ill - (runs[spec.name] > 0)
-        # When most others do not answer us either, it is we who are slow. Whoever asks in turn has waited, and asked again.
+        # If most other services also fail their checks, this agent is the slow one. That does not
+        # apply to probing in rotation, which already waits and retries.
         if not window.awaits_all or others_ill * 2 <= len(runs) - 1:
             permille = max(permille, permilles[min(runs[spec.name], len(permilles) - 1)])
         if window.halted_for_ms(spec.name, now_ms) >= HALTED_MS:
@@ -286,7 +289,7 @@ def _of_liveness(
 
 
 def _of_alerts(window: SlidingWindow, manifest: Manifest) -> list[Anomaly]:
-    """Services about which another system's alert fires: its own judgement, taken as it is."""
+    """Return an anomaly for each service with a firing external alert, which is trusted as is."""
     return [
         Anomaly(Signal(spec.name, SignalKind.ALERT), 0, 1_000, len(firing), ALERT_PERMILLE)
         for spec in manifest.service
@@ -297,7 +300,7 @@ def _of_alerts(window: SlidingWindow, manifest: Manifest) -> list[Anomaly]:
 def _of_causes(
     window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int], over_ms: int
 ) -> list[Anomaly]:
-    """Services whose logs go on naming what is wrong, whether requests fail or not."""
+    """Return an anomaly for each service that keeps logging a problem, even if no request fails."""
     return [
         Anomaly(Signal(spec.name, SignalKind.LOGS), 1_000, 0, REPEATED, TOLD_PERMILLE)
         for spec in manifest.service
@@ -316,7 +319,7 @@ def _of_causes(
 def _of_complaints(
     window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int]
 ) -> list[Anomaly]:
-    """Services that no pod serves, and new releases that do not start while the one before serves."""
+    """Return anomalies for services with no serving pod and for releases that do not start."""
     found = []
     for spec in manifest.service:
         said = standing_complaint(window, spec.name, now_ms)
@@ -327,15 +330,15 @@ def _of_complaints(
 
 
 def _may_follow_work(said: Complaint, calm_ms: int, now_ms: int) -> bool:
-    """Check whether a container may still be marked as failing because of somebody's recent work."""
+    """Check whether a container may still be marked as failing after a manual restart or deploy."""
     is_docker_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
     return is_docker_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
 
 def _ill_since(window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms: int) -> int:
-    """How many health questions in a row since ``calm_ms`` were not answered well.
+    """Count the consecutive failed health checks since ``calm_ms``.
 
-    Nothing of a service that somebody has stopped.
+    Return 0 for a service that was stopped on purpose.
     """
     if is_stopped(window, service):
         return 0
@@ -346,7 +349,7 @@ def _ill_since(window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms
 
 
 def _ill_run(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
-    """How many health questions in a row, up to now, were not answered well."""
+    """Count the consecutive failed health checks up to now."""
     run = 0
     for answer in reversed(window.answers(service, now_ms - 8_000, now_ms)):
         if answer is HealthAnswer.WELL:
@@ -355,16 +358,16 @@ def _ill_run(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
     return run
 
 
-# --- comparisons -------------------------------------------------------------------------------
+# --- Helpers --------------------------------------------------------------------------------------
 
 
 def _can_say(window: SlidingWindow, now_ms: int) -> bool:
-    """Whether this agent has seen enough, and still sees, to judge by itself."""
+    """Check whether the window is fresh and past its warm-up time."""
     return not window.is_stale(now_ms) and window.watched_ms(now_ms) >= WARM_UP_MS
 
 
 def _calm(window: SlidingWindow, manifest: Manifest) -> tuple[Evidence, ...]:
-    """The user-visible links, as evidence that nothing is wrong with them."""
+    """Return the user-facing links as evidence that nothing is wrong."""
     return tuple(
         Evidence(Signal(callee, SignalKind.ERRORS, caller), -3_000)
         for (caller, callee) in window.links

@@ -1,8 +1,8 @@
-"""Diagnosis: which service is the cause, and what kind of thing is wrong with it (pure).
+"""The diagnosis role, which finds the root-cause service and the kind of fault. No I/O.
 
-The method is ``engine.diagnosis``, the same that diagnoses recordings: this brain hands it what one
-agent's own window holds (log lines and levels as a history, calls that are counted, facts about
-runs, releases, alerts and forecasts) and says the answer in the words of the council.
+It uses ``engine.diagnosis``, which also diagnoses recordings. The input is the agent's own window:
+the history of logs and levels, call counts, and facts about process instances, releases, alerts and
+forecasts. The result is converted to the state machine's types.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -58,9 +58,9 @@ from engine.vocabulary import (
 )
 
 LATELY_MS = 10_000
-"""Where nothing says when trouble began, it is looked for in this much of the past."""
+"""How far back to look if the onset of the failure is unknown."""
 INCONCLUSIVE = 0.5
-"""From this probability on that nothing is the cause, nothing is said."""
+"""No diagnosis is given if the probability that no service is the cause reaches this value."""
 RULED_OUT_WEIGHT = 1.5
 MAX_HYPOTHESES = 6
 MAX_EVIDENCE = 8
@@ -68,13 +68,13 @@ LEAST_PERMILLE = 10
 PLAIN_WORDS = 4_000
 """Weight of a log line that names the cause."""
 LAST_WORDS = 1_000
-"""Weight of what a service said before it ended: that it has ended says more."""
+"""Weight of the last error that a service logged before it exited. The exit weighs more."""
 OVERDUE_START = 4.0
-"""Weight of a start after which users were never served; less than that of a log line that names a cause."""
+"""Weight of a start after which users were never served. A logged cause weighs more."""
 NEW_ERROR = 5.0
 """Weight of an error that a service has logged only since the probe gets server errors."""
 UNHEARD = 6_000
-"""Weight of a link that lets nothing through."""
+"""Weight of a link that passes no traffic."""
 _SIGNALS = {
     Ground.FAILURES: SignalKind.ERRORS,
     Ground.TIME: SignalKind.LATENCY,
@@ -90,29 +90,29 @@ _SIGNALS = {
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
-    """A ranking, best first (empty: inconclusive), and suspects that were cleared."""
+    """Hypotheses, best first (none if inconclusive), and the suspects that were ruled out."""
 
     hypotheses: tuple[Hypothesis, ...] = ()
     ruled_out: tuple[Hypothesis, ...] = ()
 
 
 class _Case(msgspec.Struct, frozen=True):
-    """All that is known of the services."""
+    """Everything that is known about the services."""
 
     troubles: Mapping[str, Trouble]
     facts: Mapping[str, Fact]
     earned: Sequence[Earned]
     graph: Graph
     users_fail: bool = False
-    """Whether the page that users ask fails, of which no service's calls tell."""
+    """Whether the probe of the user-facing URL fails, which no service's call data shows."""
     jobs: frozenset[str] = frozenset()
     kept_down: frozenset[str] = frozenset()
-    """Services that somebody has stopped, or that a deployment has not started: they have not crashed."""
+    """Services that were stopped on purpose or held back by a deployment. They did not crash."""
 
     def kinds(self, service: str, reasons: Sequence[Reason] = ()) -> dict[FaultKind, float]:
-        """How probable each kind of fault is, given that this service is the cause.
+        """Return the probability of each kind of fault, given that ``service`` is the cause.
 
-        ``reasons`` speak for it; they say what suffers where no counted call does.
+        ``reasons`` is the evidence against the service. It supplies the symptom if call counts show none.
         """
         if service in self.jobs:
             return {FaultKind.FAILED: 1.0}
@@ -123,13 +123,13 @@ class _Case(msgspec.Struct, frozen=True):
         trouble = _as_reasoned(self.troubles[service], reasons)
         cries_out = any(it.ground is Ground.LINES for it in reasons)
         if trouble.weight <= 0 and (self.users_fail or cries_out):
-            # It is known to fail, by its users or by its own log, and not how.
+            # The probe or its own log shows that it fails, but not how.
             trouble = trouble._replace(ground=Ground.FAILURES, weight=LEAST_WEIGHT)
         return kinds(trouble, self.facts[service], callers)
 
 
 def _as_reasoned(trouble: Trouble, reasons: Sequence[Reason]) -> Trouble:
-    """What the strongest reason says of a service whose counted calls are as usual."""
+    """Take the symptom from the strongest reason if the service's call counts look normal."""
     suffers = [it for it in reasons if it.ground in (Ground.TIME, Ground.WAY, Ground.FAILURES)]
     if trouble.weight > 0 or not suffers:
         return trouble
@@ -146,10 +146,10 @@ def rank(
     among: Collection[ServiceName] | None = None,
     replaced: Collection[ServiceName] = (),
 ) -> Diagnosis:
-    """The suspected services and kinds of fault, most probable first.
+    """Return the suspected services and kinds of fault, most probable first.
 
-    Where ``among`` is given, the cause is one of these: others have an incident of their own. A run of
-    ``replaced`` has ended by a repair, and did not crash.
+    If ``among`` is given, only those services can be the cause, because the others have their own
+    incident. The services in ``replaced`` were restarted by a fix and did not crash.
     """
     if window.is_stale(now_ms):
         return Diagnosis()
@@ -191,7 +191,7 @@ def rank(
 
 
 def _given(ranking: Ranking, among: Collection[str]) -> Ranking:
-    """The ranking, given that nobody but ``among`` can be the cause."""
+    """Return the ranking renormalized to the services in ``among``."""
     kept = [suspect for suspect in ranking.suspects if suspect.service in among]
     left = ranking.nothing + sum(suspect.probability for suspect in kept)
     if not kept or left <= 0:
@@ -210,7 +210,7 @@ def assess(
     among: Collection[ServiceName] | None = None,
     replaced: Collection[ServiceName] = (),
 ) -> Judgement:
-    """Whether this agent's own ranking supports the target and the kind of the plan."""
+    """Assess whether this agent's own ranking supports the plan's target and remedy."""
     diagnosis = rank(window, manifest, now_ms, among, replaced)
     if not diagnosis.hypotheses:
         return Judgement(Verdict.ABSTAIN, 0)
@@ -234,7 +234,7 @@ def assess(
 
 
 def _mends(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether ``action`` is a remedy, if ``hypothesis`` is right."""
+    """Check whether ``action`` would fix the fault if ``hypothesis`` is right."""
     if not fits(action, hypothesis.kind):
         return False
     if isinstance(action, Adjust) and action.knob is Knob.ROUTE:
@@ -243,14 +243,14 @@ def _mends(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms
     return not (is_in_vain and is_slow_for_good(window, hypothesis.service, now_ms))
 
 
-# --- what the window holds -----------------------------------------------------------------------
+# --- Input from the window ------------------------------------------------------------------------
 
 
 def _case(
     window: SlidingWindow, manifest: Manifest, now_ms: int, replaced: Collection[ServiceName]
 ) -> _Case:
     services = [spec.name for spec in manifest.service]
-    # That users suffer says nothing of who is to blame: least of all of whoever they ask first.
+    # User impact does not locate the cause, and must not count against the entry service.
     links = {
         (caller, str(callee)): series
         for (caller, callee), series in window.links.items()
@@ -276,7 +276,7 @@ def _case(
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
-    """Whether ``caller`` runs with something new: then it is why it does not reach somebody who is well."""
+    """Check whether ``caller`` changed recently, which would explain an unreachable healthy callee."""
     name = ServiceName(caller)
     return (
         changed_ms(window, name, now_ms) is not None
@@ -286,7 +286,7 @@ def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
 
 @lru_cache(maxsize=8)
 def graph_of(manifest: Manifest) -> Graph:
-    """Who calls whom, as the manifest says."""
+    """Return the call graph of the manifest."""
     names = [str(spec.name) for spec in manifest.service]
     hidden = {
         name: frozenset(
@@ -299,9 +299,9 @@ def graph_of(manifest: Manifest) -> Graph:
 
 
 def _with_ill_links(graph: Graph, window: SlidingWindow, now_ms: int) -> Graph:
-    """The graph, with the calls that do not reach a callee that is well."""
+    """Return the graph with the links marked on which calls do not reach a healthy callee."""
     ill = {name: ill_callers(window, ServiceName(name), now_ms) for name in graph.reached_by}
-    # That others reach a store says nothing for the link of those who do not.
+    # Callers that reach a datastore are no evidence about the links of those that do not.
     hidden = {
         name: graph.hidden[name] & frozenset(callers) for name, callers in ill.items() if callers
     }
@@ -310,9 +310,9 @@ def _with_ill_links(graph: Graph, window: SlidingWindow, now_ms: int) -> Graph:
 
 
 def _heard_out(graph: Graph, facts: Mapping[str, Fact], seen: Mapping[str, Trouble]) -> Graph:
-    """The graph, where callers that do well clear no store whose own log says what is wrong with it.
+    """Return the graph adjusted so that healthy callers cannot clear a datastore that logs a cause.
 
-    A full disk fails whoever writes, and nobody who reads.
+    For example, a full disk fails writers but not readers.
     """
     suffering = frozenset(name for name, trouble in seen.items() if trouble.weight > 0)
     hidden = {
@@ -325,9 +325,9 @@ def _heard_out(graph: Graph, facts: Mapping[str, Fact], seen: Mapping[str, Troub
 def _with_untold_calls(
     graph: Graph, manifest: Manifest, facts: Mapping[str, Fact], window: SlidingWindow, now_ms: int
 ) -> Graph:
-    """The graph, where whoever called a service that was gone may have failed for that.
+    """Return the graph adjusted so that a service that was down can explain its callers' failures.
 
-    Nobody tells of these calls, so they cannot be accounted.
+    This applies to calls without telemetry, whose failures cannot be traced otherwise.
     """
     hidden = dict(graph.hidden)
     for call in manifest.call:
@@ -336,15 +336,15 @@ def _with_untold_calls(
     return graph._replace(hidden=hidden)
 
 
-# --- in the council's words ----------------------------------------------------------------------
+# --- Conversion to the state machine's types ------------------------------------------------------
 
 
 def _evidence(
     suspect: Suspect, case: _Case, window: SlidingWindow, now_ms: int, new_error: LogCount | None
 ) -> tuple[Evidence, ...]:
-    """Everything that speaks for or against a suspect, strongest first.
+    """Return the evidence for and against a suspect, strongest first.
 
-    Before all else comes what names the cause: a line of the service itself, or its orchestrator.
+    A log line or an orchestrator finding that names the cause comes before everything else.
     """
     found = [
         Evidence(
@@ -376,7 +376,7 @@ def _evidence(
     service = ServiceName(suspect.service)
     replicas = [it.in_words for it in case.facts[service].complaints if it.is_of_one_replica]
     if replicas:
-        # People need the name of the replica before anything else.
+        # Operators need the name of the replica first.
         events = [it for it in found if it.signal.kind is SignalKind.EVENTS]
         weight = max((it.weight_permille for it in events), default=PLAIN_WORDS)
         named = [Evidence(Signal(service, SignalKind.EVENTS), weight, it) for it in replicas]
@@ -389,7 +389,7 @@ def _evidence(
         signal = Signal(service, SignalKind.LOGS)
         found.insert(0, Evidence(signal, PLAIN_WORDS, said.template))
     elif case.facts[suspect.service].gone:
-        # They say why nobody lives, and people look for that first.
+        # The last error explains why the service is down, which operators look for first.
         words = last_words(window, service, now_ms)
         if words and words not in {it.template for it in found}:
             found.insert(1, Evidence(Signal(service, SignalKind.LOGS), LAST_WORDS, words))
@@ -397,15 +397,16 @@ def _evidence(
 
 
 def _silence(callee: str, caller: str, window: SlidingWindow) -> Signal:
-    """That a caller does not reach a callee, where no failed call shows it."""
+    """Return the signal for a caller that cannot reach a callee although no call is seen to fail."""
     name = ServiceName(callee)
-    # Of a store no statement is counted; a service that has lost its name is not called at all.
+    # A datastore's queries are not counted, and a service whose name does not resolve gets no
+    # calls.
     is_counted = window.links[caller, name].carries_requests
     return Signal(name, SignalKind.TRAFFIC if is_counted else SignalKind.ERRORS, caller)
 
 
 def _told(reason: Reason, fact: Fact, window: SlidingWindow) -> Evidence:
-    """A reason as evidence; of a log line, the template as this agent's window has it."""
+    """Convert a reason to evidence, using this window's template for a log line."""
     weight = round(1_000 * reason.weight)
     service = ServiceName(reason.service)
     if reason.ground is Ground.LINES:
@@ -419,7 +420,7 @@ def _told(reason: Reason, fact: Fact, window: SlidingWindow) -> Evidence:
 
 
 def _template(reason: Reason, window: SlidingWindow) -> str:
-    """The window's own template of the lines that a reason is about; empty when it has gone."""
+    """Return the window's template for the log lines of ``reason``, or an empty string if expired."""
     miner = window.history.templates
     for count in window.logs(reason.service, 0, 1 << 62):
         if miner.number_of_typed(count.template) == reason.template:
@@ -428,7 +429,7 @@ def _template(reason: Reason, window: SlidingWindow) -> str:
 
 
 def _ruled_out(suspects: Sequence[Suspect], case: _Case) -> tuple[Hypothesis, ...]:
-    """Services that look bad, or changed of late, and are not the cause; with what cleared them."""
+    """Return the unhealthy or recently changed services that were ruled out, with the evidence."""
     probability = {suspect.service: suspect.probability for suspect in suspects}
     cleared = []
     for name, trouble in case.troubles.items():

@@ -1,4 +1,4 @@
-"""What one agent's window knows of the inside of a service, for a diagnosis and for a repair (pure)."""
+"""Facts about a service's internal state from an agent's window, for diagnosis and fixes. No I/O."""
 
 from math import sqrt
 
@@ -14,18 +14,18 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import Knob, ServiceName, SignalKind
 
 FLOODED_TIMES = 1.25
-"""As much as usual: from there on it is worth a thought, and the next seconds tell."""
+"""The multiple of the usual load from which an overload is considered."""
 SPREADS = 3.0
-"""So many more than usual come by chance, in standard deviations of a Poisson count."""
+"""The increase that can occur by chance, in standard deviations of a Poisson count."""
 WELL_TIMES = 10
-"""One call of so many may fail while all is well."""
+"""A link counts as healthy if at most one in this many calls fails."""
 LEAST_ATTEMPTS = 15
 
 
 def inside_of(
     window: SlidingWindow, service: ServiceName, now_ms: int, is_cut_off: bool | None = None
 ) -> Inside:
-    """What is known of the inside of a service now; ``is_cut_off`` where that has been found out."""
+    """Return the internal state of a service. Pass ``is_cut_off`` if it is already known."""
     status = window.status(service)
     if status is None or not window.knows_status(service, now_ms):
         return Inside()
@@ -37,7 +37,7 @@ def inside_of(
         is_full=any(it.is_full for it in status.dials)
         or any(not it.waiting for it in status.blockers)
         or any(it.kind is SignalKind.FILES and it.used >= it.limit for it in status.uses),
-        # Who is asked again because no answer arrives does not have too much to do.
+        # Retries caused by lost responses are not an overload.
         asked_times=0.0 if is_cut_off else _asked_times(window, service, now_ms),
         is_cut_off=is_cut_off,
         has_ill_run=bool(runs_to_spare(status)) or has_failing_replica(window, service, now_ms),
@@ -46,7 +46,7 @@ def inside_of(
 
 
 def settings_changed_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
-    """When the configuration that is live went live; None when that was long ago, or at the start."""
+    """Return when the current configuration went live, or None if long ago or at startup."""
     dial = dial_of(window, service, Knob.SETTINGS)
     if dial is None or not dial.since_ms or dial.since_ms < now_ms - CHANGE_REACH_MS:
         return None
@@ -54,13 +54,13 @@ def settings_changed_ms(window: SlidingWindow, service: ServiceName, now_ms: int
 
 
 def dial_of(window: SlidingWindow, service: ServiceName, knob: Knob) -> Dial | None:
-    """How something of a service stands, by its orchestrator's word; None where it has none."""
+    """Return a service's runtime parameter as the orchestrator reports it, or None."""
     status = window.status(service)
     return status.dial(knob) if status is not None else None
 
 
 def _asked_times(window: SlidingWindow, service: ServiceName, now_ms: int) -> float:
-    """How many times as much is asked as when all was well, of a service that lives and fails much of it."""
+    """Return the load of a live but failing service as a multiple of its healthy load, else 0."""
     answers = window.answers(service, now_ms - LATELY_MS, now_ms)
     if not answers or answers[-1] is not HealthAnswer.WELL:
         return 0.0
@@ -83,9 +83,9 @@ def _asked_times(window: SlidingWindow, service: ServiceName, now_ms: int) -> fl
 
 
 def _per_second_when_well(series: LinkSeries, now_ms: int) -> float:
-    """Calls a second while few of them failed; 0 where that was not seen for long enough.
+    """Return the calls per second while few calls failed, or 0 without enough such data.
 
-    What is usual (``LinkSeries.habit``) has learnt from the flood, too, when that lasts.
+    The baseline (``LinkSeries.habit``) is not used, because it adapts to a lasting overload.
     """
     well = [
         step

@@ -1,9 +1,9 @@
-"""Logs that cry out: exceptions that a service never threw, and now throws again and again (pure).
+"""Detection of error-log spikes: new exceptions that a service logs repeatedly. No I/O.
 
-Where nobody counts requests, its own log is all that tells of a service whose every page fails while it
-runs and answers. One line is judged against that log's own past: who threw the like before, in a stretch
-that was over, has a habit. A quarter of a minute is one witness, since a stack trace has fifty lines and a
-click is repeated; and what is thrown because of what a client sent, or since he left, is his mistake.
+Without request metrics, only the log shows that a running, responsive service fails every page.
+Each line is compared with the log's own history, and is routine if it occurred in an earlier burst.
+Lines are counted once per 15-second bin, because a stack trace has fifty lines and users repeat
+clicks. Exceptions caused by a client's request or disconnect are ignored.
 """
 
 import re
@@ -20,25 +20,26 @@ __all__ = ["cry_of", "is_client_error", "last_words", "outcry"]
 
 LOUD_LEVELS = ("error", "critical")
 LOOK_BACK_MS = 2 * LATELY_MS
-"""What was not said for so long is over."""
+"""A spike is over if its line has not been logged for this long."""
 PAST_S = 120.0
-"""Of a log, at the least, before anything in it is new."""
+"""History that a log needs before any line in it can count as new."""
 MOST_GAP = 3
-"""Bins from one line of a stretch to the next; after more it is another stretch."""
+"""Maximum distance in bins between two lines of the same burst."""
 WITNESSES = 4
-"""Bins of one stretch that make an outcry: three quarters of a minute."""
+"""Number of bins in one burst that make a spike, which takes 45 seconds."""
 WEIGHT = {"critical": 2}
-"""Bins for which one counts, by the level that the program itself gave: it knows when it is in trouble."""
+"""How many bins one bin counts for, by the log level that the program itself chose."""
 
 _CLASS = re.compile(
-    # What was thrown is named first, by its class; a file may be called like one, and "PHP Exception A\B" is B.
+    # The exception's class is named first. A file name may look like a class, and the class in "PHP
+    # Exception A\B" is B.
     r"(?<![\w./-])(?:\w+(?:\.|::|\\+))*"
     r"(?:(?<=[.:\\])(?=[A-Z]\w*[a-z\d])|(?=\w*(?:Exception|Error|Throwable)\b))"
     r"(\w+)\b(?!\.\w|/|-| \w+(?:\\|::|\.\w))"
 )
 _KIND = re.compile(r"(?:Http)?(?:Exception|Error|Throwable)$")
 _OF_CLIENTS = re.compile(
-    # Whole names, as a part of one may mean anything: NoRoute is a visitor's mistake, and NoRouteToHost is none.
+    # Match whole names only: NoRoute is a client error, but NoRouteToHost is not.
     r"(?i)bad_?(?:http_?)?request\w*|http_?4\d\d|\w*(?:unauthori[sz]ed|forbidden|denied|not_?allowed)"
     r"|(?:http|route|page|resource|record|model|entity|object)?_?not_?found|no_?(?:handler|resource|result)_?found"
     r"|does_?not_?exist|disallowed\w*|suspicious\w*|\w*csrf\w*|invalid_?authenticity_?token|token_?mismatch"
@@ -51,7 +52,7 @@ _OF_CLIENTS = re.compile(
     r"|(?:request|payload|content|entity|body|header|uri)\w*too_?large|max_?upload_?size\w*"
 )
 _REQUESTS = re.compile(
-    # Tomcat, Phoenix, gunicorn, Kestrel, PostgreSQL: requests that are none.
+    # Messages about malformed requests from Tomcat, Phoenix, gunicorn, Kestrel and PostgreSQL.
     r"(?i)\b(?:potentially malicious|invalid (?:http|character found in (?:method|the request))|decode param"
     r"|pg_hba|frontend protocol)"
 )
@@ -60,7 +61,7 @@ _WORDS = re.compile(
     r"|login|password|too many requests|rate limit|deprecated|cancel(?:l?ed|l?ing)?|broken pipe|disconnect(?:ed)?"
     r"|handshak(?:e|ing)|ssl|tls)\b(?![-./]\w)"
 )
-"""What is said of clients where nothing was thrown, and is no part of a file's name."""
+"""Words that indicate a client error in a line without an exception, unless in a file name."""
 
 
 @lru_cache(maxsize=4_096)
@@ -75,7 +76,7 @@ def is_client_error(template: str) -> bool:
 
 
 def cry_of(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
-    """The line in which ``service`` cries out, whoever is to blame; None while its log is as ever."""
+    """Return the log line of an error spike in ``service``, whatever the cause, or None."""
     if now_ms - window.logged_ms(service) > LOOK_BACK_MS:
         return None
     lately = [
@@ -95,15 +96,18 @@ def cry_of(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount
             new.append(line)
     if sum(witnesses.values()) < WITNESSES or len(witnesses) < 2:
         return None
-    # What was thrown says more than that something was.
+    # Prefer a line that names the exception.
     return max(new, key=lambda it: (names_thrown(it.template), it.count), default=None)
 
 
 def outcry(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
-    """The same where nothing else tells how ``service`` does, and nothing that it calls is to blame."""
+    """Return the log line of an error spike that originates in ``service``, or None.
+
+    Return None if the service has request metrics or if a dependency explains the spike.
+    """
     into = [link for link in window.links if link[1] == service and not window.is_own_page(link)]
     if any(window.hears_link(link, now_ms) for link in into):
-        return None  # Its requests say whether anybody suffers; the one page that we ask speaks for no other.
+        return None  # Request metrics already show the impact. The agent's probe does not, as it covers one URL only.
     said = cry_of(window, service, now_ms)
     if said is None:
         return None
@@ -115,9 +119,9 @@ def outcry(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount
 
 
 def last_words(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
-    """What a service that has ended, or does not start, threw last and never before; empty for nothing.
+    """Return a new exception that a service logged just before it went down, or an empty string.
 
-    Whatever else it said may be the words of a visitor.
+    Other lines are ignored because they may contain text from a client.
     """
     gone, for_ms = window.dead_for(service, now_ms, LATELY_MS)
     if not gone:
@@ -129,7 +133,7 @@ def last_words(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
 
 
 def _new_stretch(window: SlidingWindow, service: ServiceName, line: LogCount) -> list[int]:
-    """The bins in which a line has come since it began to; none where it often came before that."""
+    """Return the bins of a line's current burst, or none if the line was frequent before it."""
     history = window.history
     number = history.templates.number_of_typed(line.template)
     counted = history.logs.get(LogKey(service, number, LOUD))

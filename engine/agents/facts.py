@@ -1,4 +1,4 @@
-"""What one agent's window knows of each service beside its calls, as evidence for a diagnosis (pure)."""
+"""Facts about each service other than its calls, as evidence for a diagnosis. No I/O."""
 
 from collections.abc import Collection, Mapping
 
@@ -27,11 +27,11 @@ LOUD = ("error", "critical")
 LEAST_LINES = 2
 MOST_ALERTS = 4
 WORTH = 3
-"""On a fleet of one's own there are few questions, and somebody else has asked again: an answer counts for so many."""
+"""Weight of one probe result on a user's fleet, where probes are rare and already retried."""
 STOPPED = 3
-"""As sure as three looks that find nobody."""
+"""A stopped service counts like three polls that find it down."""
 HALTED = 2 * WORTH
-"""Whom a signal has stopped answers nobody, whether he is asked or not."""
+"""A service that a signal has suspended counts as unresponsive, even without a probe."""
 
 
 def facts_of(
@@ -42,13 +42,13 @@ def facts_of(
     replaced: Collection[ServiceName] = (),
     cut_off: Collection[str] | None = None,
 ) -> dict[str, Fact]:
-    """Every service of the manifest, in its order.
+    """Return the facts about every service, in manifest order.
 
-    Runs of ``replaced`` were ended by a repair: that one of them was gone says nothing. Whom its callers
-    do not reach is found out here, unless ``cut_off`` names these already.
+    The services in ``replaced`` were restarted by a fix, so their brief downtime is ignored.
+    ``cut_off`` lists the services that their callers cannot reach, and is computed if omitted.
     """
     names = [spec.name for spec in manifest.service]
-    # What callers suffered is told later than who is there.
+    # Telemetry about callers' failures arrives later than the process status.
     late_ms = BACK_OF_LATE_MS + window.lag_ms(names)
     calm = {} if window.awaits_all else calm_from_ms(window, manifest, now_ms, is_mending=True)
     stuck = {it for it in names if growing_queue(window, it, now_ms)}
@@ -100,17 +100,18 @@ def _fact(
 def _gone(
     window: SlidingWindow, service: ServiceName, now_ms: int, back_ms: int
 ) -> tuple[int, int]:
-    """As the status says it; and who has come back by itself within ``back_ms`` was gone all the same.
+    """Return in how many polls and for how long (ms) a service was down.
 
-    Its callers still fail then, and nothing else would say why. A release that goes live ends a run too,
-    and that is no crash.
+    A service that came back by itself within ``back_ms`` still counts, because its callers are
+    still failing and nothing else would explain that. An exit caused by a new release is not a
+    crash and does not count.
     """
     gone, for_ms = window.dead_for(service, now_ms)
     if has_quit_unmissed(window, service, now_ms):
         return 0, 0
     view = window.life(service)
     if view is not None and is_stopped(window, service) and is_missed(window, service, now_ms):
-        # Its own owner's matter, but none of those who fail for it is to blame.
+        # It was stopped on purpose, but counts as down so that its failing callers are not blamed.
         return STOPPED, now_ms - view.life.since_ms
     if gone:
         return gone, for_ms
@@ -120,14 +121,14 @@ def _gone(
 
 
 def changed_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
-    """When the newest release change went live; None when there was none of late."""
+    """Return when the latest release went live, or None if there was no recent one."""
     return released_ms(window, service, now_ms)
 
 
 def _run(
     window: SlidingWindow, service: ServiceName, answer: HealthAnswer, now_ms: int, calm_ms: int
 ) -> int:
-    """How many times in a row, since ``calm_ms`` and up to now, a health question got exactly this answer."""
+    """Return the weighted count of consecutive health checks since ``calm_ms`` with ``answer``."""
     run = 0
     if not window.awaits_all:
         for given in window.bad_answers(service, calm_ms, now_ms):
@@ -145,7 +146,7 @@ def _run(
 def _new_template(
     window: SlidingWindow, service: ServiceName, trouble: Trouble, now_ms: int
 ) -> str:
-    """The most frequent error template that the service's log did not hold before its trouble."""
+    """Return the most frequent error template that first appeared with the service's failure."""
     if trouble.onset_ms is None:
         return ""
     since_ms = trouble.onset_ms - 1_000

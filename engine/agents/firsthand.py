@@ -1,8 +1,9 @@
-"""Does an agent see by itself what is wrong, or was it only told by the relay (pure).
+"""Checks whether an agent has direct evidence of a problem or only relayed telemetry. No I/O.
 
-All agents get the relay's copies alike, so whoever forges one is believed by all. What an agent found by
-its own questions, queries and log files, what its orchestrator says, and what was sent with its own token,
-nobody else can make up for it. Only on that does the swarm act alone.
+All agents get the same copies from the relay, so one forged copy would convince them all. Direct
+evidence cannot be forged that way. It comes from the agent's own probes, queries and log files,
+from its orchestrator, or with its own token. The swarm acts without approval only on direct
+evidence.
 """
 
 from collections.abc import Collection, Iterator
@@ -16,16 +17,16 @@ from engine.vocabulary import Anomaly, ServiceName, SignalKind
 __all__ = ["RELAYED_ONLY", "firsthand", "is_relayed_only"]
 
 RELAYED_ONLY = "relayed telemetry only"
-"""Why people are asked about what no agent sees by itself."""
+"""The reason for requiring approval when no agent has direct evidence."""
 LATELY_MS = 60_000
 LOUD = ("error", "critical")
 
 
 def firsthand(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether this agent itself sees something wrong with ``service``.
+    """Check whether this agent directly observes a problem with ``service``.
 
-    A question that is not answered well, an exit, calls that fail or are late by its own queries or
-    port, a new loud line in a log that it follows, an alert or a level that it fetched.
+    That can be a failed health check, an exit, failed or slow calls in its own queries or on its
+    own port, a new error in a log that it follows, or an alert or level that it fetched.
     """
     if not all(window.alive_since(service, now_ms - LATELY_MS, now_ms)):
         return True
@@ -39,25 +40,26 @@ def firsthand(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
 
 
 def is_relayed_only(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
-    """Whether something is wrong with ``services``, and this agent knows it through the relay alone."""
+    """Check whether ``services`` have a problem that this agent knows only from the relay."""
     found = _seen(window, now_ms)
     told = any(it.signal.service in services and copied for it, copied in found)
     return told and not any(firsthand(window, service, now_ms) for service in services)
 
 
 def _seen(window: SlidingWindow, now_ms: int) -> Iterator[tuple[Anomaly, bool]]:
-    """What is off its habit, and whether that rests on what the relay brought."""
+    """Yield each anomaly, and whether it is based on relayed telemetry."""
     for anomaly in detection.sudden(window, window.manifest, now_ms):
         yield anomaly, _is_relayed(window, anomaly, now_ms)
     for anomaly in lasting(window, window.manifest, now_ms):
-        # Spans and metrics of one service speak of others too: any copy may have made this up.
+        # One service's spans and metrics also describe others, so any relayed data could cause
+        # this.
         lines = window.logs(anomaly.signal.service, now_ms - LATELY_MS, now_ms)
         copied_lines = any(it.relayed for it in lines if it.level in LOUD)
         yield anomaly, window.provenance.has_copies(now_ms) or copied_lines
 
 
 def _is_relayed(window: SlidingWindow, anomaly: Anomaly, now_ms: int) -> bool:
-    """Whether ``anomaly`` rests on what the relay brought."""
+    """Check whether ``anomaly`` is based on relayed telemetry."""
     signal = anomaly.signal
     if signal.kind is SignalKind.ALERT:
         return all(alert.relayed for alert in window.alerts(signal.service))

@@ -1,4 +1,4 @@
-"""Is what is suspected a matter for people, because nothing that is permitted mends it (pure)."""
+"""The decision to escalate a suspected fault because no permitted action fixes it. No I/O."""
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.beyond_repair import is_out_of_reach, line_for_people, released_ms
@@ -16,9 +16,9 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import FaultKind, Hypothesis, RestartService
 
 _ELSEWHERE = (FaultKind.UNREACHABLE, FaultKind.REFUSED)
-"""What is wrong is not in the service that is named: a new run of it would change nothing."""
+"""Faults that lie outside the named service, so restarting it would not help."""
 _OF_CALLERS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG)
-"""What is said of a service because its callers suffer."""
+"""Faults that are inferred from the effect on the service's callers."""
 
 
 def is_for_people(
@@ -28,10 +28,10 @@ def is_for_people(
     now_ms: int,
     catalogue: Catalogue,
 ) -> bool:
-    """Whether only people can mend what is suspected most, as far as this agent sees."""
+    """Check whether, on this agent's evidence, only an operator can fix the suspected fault."""
     service = suspected.service
     if (
-        suspected.kind is FaultKind.FAILED  # Done twice, its work may do harm.
+        suspected.kind is FaultKind.FAILED  # Running a failed job twice may do harm.
         or is_out_of_reach(window, service)
         or is_one_of_many(window, service, now_ms)
         or line_for_people(window, service, now_ms) is not None
@@ -44,10 +44,10 @@ def is_for_people(
     throws = suspected.kind is FaultKind.ERRORS and outcry(window, service, now_ms) is not None
     users_fail = suffers_since_ms(window, now_ms) is not None
     if throws or (users_fail and is_overdue(window, service, now_ms)):
-        # It throws, or does not come up: the next run would do the same, but for what a release has brought.
+        # It throws exceptions or does not start. A restart would not help, but a rollback may.
         return released_ms(window, service, now_ms) is None
     if window.is_stale(now_ms) or not window.knows_status(service, now_ms):
-        return False  # Whoever sees nothing knows of no repair either.
+        return False  # Without current data, the agent cannot tell whether a fix exists.
     spec = manifest.spec(service)
     if (
         spec is not None
@@ -55,9 +55,9 @@ def is_for_people(
         and suspected.kind in _OF_CALLERS
         and answers_somebody(window, service, now_ms)
     ):
-        return True  # A store is not restarted for what its callers alone tell of it.
+        return True  # A datastore is not restarted on evidence from its callers alone.
     slow = suspected.kind is FaultKind.SLOW and is_slow_for_good(window, service, now_ms)
-    # Whoever diagnosed it may not have seen yet that it only lacks time.
+    # The diagnosing agent may not have seen yet that the service is only slow.
     slow = slow or (suspected.kind in _OF_CALLERS and works_on(window, service, now_ms))
     if suspected.kind not in _ELSEWHERE and not slow:
         return False

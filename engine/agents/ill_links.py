@@ -1,8 +1,9 @@
-"""Is a service ill, or only the way on which its callers reach it (pure).
+"""Checks whether a fault is in a service or in the network path from its callers. No I/O.
 
-A callee that answers us each time and counts no failure, while its callers do, is well: something between
-them answers for it, swallows what is said, or does not know its name. No restart of either end mends that.
-What a service counts itself is held against what its callers count over the same seconds.
+A callee is healthy if it passes every health check and counts no failures while its callers do.
+Then something in between responds in its place, drops traffic or fails to resolve its name, and
+restarting either end does not help. The service's own metrics are compared with those of its
+callers for the same period.
 """
 
 from collections.abc import Sequence
@@ -20,27 +21,27 @@ EARLIER_MS = 20_000
 ANSWERS_MS = 5_000
 LEAST_ANSWERS = 3
 READING_MS = 5_500
-"""Between two readings of a service's own counters, and a little more."""
+"""Slightly more than the interval between two scrapes of a service's own metrics."""
 LEAST_CALLS = 5
 TIMES = 5
-"""So many failures of callers for one that the callee counts: then they are not its own."""
+"""If callers count this many failures for each that the callee counts, the link is at fault."""
 OWN_SHARE = 0.5
-"""Of the time that callers wait: a service that works for less does not keep them waiting."""
+"""A service that works for less than this share of its callers' wait is not causing the wait."""
 QUICK_MS = 100
-"""Nobody gives up sooner, and whoever works for longer may be what its callers wait for."""
+"""No caller times out sooner. A service that works longer may be the cause of the wait."""
 QUICK_TIMES = 2
-"""As long as its callers usually wait: so much is quick for a service whose work takes long."""
+"""For a normally slow service, this multiple of the usual latency still counts as quick."""
 LEAST_MISSED = 10
-"""Calls that would usually have been made by now, where none was."""
+"""Number of calls that must have been expected before their absence counts."""
 ABOUT = 0.8
-"""Of two numbers of calls, the smaller at least: they may be the same by chance."""
+"""Two call counts are treated as equal if the smaller is at least this share of the larger."""
 LOUD = ("error", "critical")
 
 
 def ill_callers(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[ServiceName, ...]:
-    """The callers that do not reach ``service`` although it is well; empty where there are none."""
+    """Return the callers that cannot reach ``service`` although it is healthy."""
     spec = window.manifest.spec(service)
     if spec is None or not _is_well(window, service, now_ms, is_asked=spec.kind == "http"):
         return ()
@@ -55,7 +56,7 @@ def ill_callers(
 
 
 def answers_somebody(window: SlidingWindow, store: ServiceName, now_ms: int) -> bool:
-    """Whether a store that lives gives word to any of its callers, as far as that is counted."""
+    """Check whether a datastore is up and is seen to respond to at least one caller."""
     status = window.status(store)
     return (
         status is not None
@@ -78,7 +79,7 @@ def _suffers(counts: Counts) -> bool:
 
 
 def _is_well(window: SlidingWindow, service: ServiceName, now_ms: int, *, is_asked: bool) -> bool:
-    """Whether it lives in all of its runs, keeps nobody waiting, and answers each of our own questions in time."""
+    """Check whether all replicas are up, nothing is blocked, and health checks pass in time."""
     status = window.status(service)
     if status is None or not status.alive or not window.knows_status(service, now_ms):
         return False
@@ -95,14 +96,14 @@ def _is_well(window: SlidingWindow, service: ServiceName, now_ms: int, *, is_ask
 def _unheard(
     window: SlidingWindow, store: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> tuple[ServiceName, ...]:
-    """Those whose new connections to ``store`` get no word back, while it answers others."""
+    """Return the callers whose new connections to ``store`` get no response while others do."""
     counts = {it: _lately(window, it, store, now_ms) for it in callers}
     if not any(it.answered_bytes for it in counts.values()):
         return ()
     return tuple(
         caller
         for caller, it in counts.items()
-        # Who waits for a lock keeps its connection, and who is refused is told so.
+        # A client waiting for a lock keeps its connection, and a refused client gets a response.
         if it.connections >= LEAST_CALLS and it.asked_bytes and not it.answered_bytes
     )
 
@@ -110,7 +111,7 @@ def _unheard(
 def _is_innocent(
     window: SlidingWindow, service: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> bool:
-    """Whether it did its work while its ``callers`` suffered, by its own count of the same seconds."""
+    """Check whether a service's own metrics were normal while its ``callers`` were affected."""
     said = window.said(service)
     if said is None or now_ms - said.at_ms > 2 * READING_MS:
         return False
@@ -122,22 +123,23 @@ def _is_innocent(
     suffered = sum(max(it.failures, it.late) for it in told)
     if suffered < LEAST_CALLS or TIMES * served[1] > suffered:
         return False
-    # Whoever waits in vain may have asked a slow service: its own clock tells.
+    # Callers may time out because the service is slow. Its own processing time shows that.
     worked_ms = window.busy_ms(service, span[0])
     waited_ms = sum(it.busy_ms for it in told) / max(1, sum(it.requests for it in told))
     if 2 * sum(it.late for it in told) >= suffered:
         usual_ms = max(window.links[it, service].habit.mean_ms or 0.0 for it in callers)
         quick_ms = min(OWN_SHARE * waited_ms, max(QUICK_MS, QUICK_TIMES * usual_ms))
         return worked_ms is not None and worked_ms <= quick_ms
-    # They may have given up before it was ready, and asked again: then it works longer than they wait.
+    # Callers may have timed out and retried. Then the service works longer than they wait.
     return worked_ms is None or worked_ms <= max(waited_ms, QUICK_MS)
 
 
 def _lost_by(window: SlidingWindow, caller: ServiceName, now_ms: int) -> ServiceName | None:
-    """Whom ``caller`` has stopped calling, and fails for that; None where nothing says so.
+    """Return the service that ``caller`` has stopped calling and fails without, or None.
 
-    Whose name is not known is not called any more, nor is whoever would have been asked after it. So of
-    several it is the one that was asked most often; of equals the one that the manifest names first.
+    A service whose name does not resolve gets no more calls, and neither do the services that would
+    be called after it. Among several, the one that was called most often is chosen. Manifest order
+    breaks ties.
     """
     into = [it for (_, callee), it in window.links.items() if callee == caller]
     asked = [it.counts(now_ms - LATELY_MS, now_ms) for it in into]
@@ -156,7 +158,7 @@ def _lost_by(window: SlidingWindow, caller: ServiceName, now_ms: int) -> Service
         counts = series.counts(now_ms - LATELY_MS, now_ms)
         usual = _per_second_before(series, now_ms) * counts.span_ms / 1_000
         if _suffers(counts):
-            return None  # That one explains it.
+            return None  # This link explains the failures.
         if not counts.attempts and LEAST_MISSED <= usual <= 2 * failed:
             missed[call.callee] = usual
     often = max(missed.values(), default=0.0)
@@ -164,13 +166,13 @@ def _lost_by(window: SlidingWindow, caller: ServiceName, now_ms: int) -> Service
 
 
 def _per_second_before(series: LinkSeries, now_ms: int) -> float:
-    """How many calls a second are usual; before there is a habit, how many there were a moment ago."""
+    """Return the baseline calls per second, or the recent rate if there is no baseline yet."""
     earlier = series.counts(now_ms - EARLIER_MS, now_ms - 2 * LATELY_MS)
     return series.habit.per_second or 1_000 * earlier.attempts / max(1_000, earlier.span_ms)
 
 
 def _has_own_trouble(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether something else says why ``service`` fails: a change, its log, or a store that it needs."""
+    """Check whether a change, its log or one of its datastores explains why ``service`` fails."""
     if window.changed_ms(service, now_ms - CHANGE_REACH_MS) is not None:
         return True
     if any(it.level in LOUD for it in window.logs(service, now_ms - LATELY_MS, now_ms)):

@@ -1,4 +1,4 @@
-"""One brain's answer to a plan (pure)."""
+"""The result of one agent's assessment of a plan. No I/O."""
 
 import msgspec
 
@@ -15,7 +15,7 @@ from engine.vocabulary import (
 
 
 class Judgement(msgspec.Struct, frozen=True):
-    """Accept, reject or abstain, with its reasons."""
+    """A verdict (accept, reject or abstain) with its score and evidence."""
 
     verdict: Verdict
     score_permille: int
@@ -23,13 +23,13 @@ class Judgement(msgspec.Struct, frozen=True):
 
 
 def refusal(plan: Plan, score_permille: int = 0, service: ServiceName | None = None) -> Judgement:
-    """That a plan does not hold for its suspect, or for ``service``; told by the signal that it is about."""
+    """Return a rejection that cites the plan's claimed signal on its suspect or on ``service``."""
     signal = Signal(service or plan.hypothesis.service, claimed_signal(plan))
     return Judgement(Verdict.REJECT, score_permille, (Evidence(signal, -5_000),))
 
 
 def claimed_signal(plan: Plan) -> SignalKind:
-    """Where the fault would show that a plan is made for."""
+    """Return the kind of signal in which the fault that ``plan`` addresses would show."""
     kind = plan.hypothesis.kind
     if kind is FaultKind.BAD_DEPLOY or any(isinstance(it, RollBack) for it in plan.actions):
         return SignalKind.RELEASE

@@ -1,9 +1,9 @@
-"""What has been going wrong for a minute or longer, by all that a fleet tells together (pure).
+"""Anomalies that have lasted a minute or longer, in any of the fleet's telemetry. No I/O.
 
-The window's watch (``engine.detection.live_detector``) says what left its habit and stays so. Not all of
-that is worth waking somebody: a service may be three times as slow as ever and still far quicker than
-promised, stop making calls because a cache is warm, or log a new error that hurts no request. So each
-kind of sign opens an incident only where it hurts; else it stands beside what does.
+The window's detector (``engine.detection.live_detector``) reports lasting deviations from the
+baseline. Not all of them justify a page. A service may be three times slower than usual but well
+within its SLO, stop making calls because a cache is warm, or log a harmless new error. An anomaly
+therefore opens an incident only if it has an impact. Otherwise it is supporting evidence.
 """
 
 from collections.abc import Iterable, Sequence
@@ -22,11 +22,11 @@ from engine.vocabulary import Anomaly, ServiceName, Signal, SignalKind
 REPORTED = 0.5
 BELIEVED = 0.95
 UNHURT_PERMILLE = 700
-"""Of a sign that hurts nobody as far as can be seen: too little to open an incident, or to mend by."""
+"""Likelihood of an anomaly without visible impact. It is too low to open an incident or justify a fix."""
 LOST_SHARE = 0.1
-"""Of the time that users are promised: a call that loses less is nobody's trouble."""
+"""Added latency below this share of the SLO's latency target is ignored."""
 MUCH_SLOWER = 3.0
-"""How many times as long, where a metric's name does not say its unit."""
+"""The slowdown that counts if a metric's name has no unit."""
 BEFORE_S = 900.0
 LEAST_VALUES = 5
 _MS = {
@@ -41,7 +41,7 @@ _MS = {
 
 
 def lasting(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anomaly]:
-    """What stands now, as anomalies; nothing where the window has no watch."""
+    """Return the active sustained anomalies, or none if the window has no detector."""
     found = []
     for sign in _standing(window, now_ms):
         permille = int(1_000 * sign.likelihood)
@@ -54,13 +54,13 @@ def lasting(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anom
 
 
 def began_ms(window: SlidingWindow, now_ms: int) -> int | None:
-    """When the first began of what is believed now; None where nothing is."""
+    """Return the onset of the earliest high-likelihood anomaly, or None if there is none."""
     since = [it.since_s for it in _standing(window, now_ms) if it.likelihood >= BELIEVED]
     return round(1_000 * min(since)) if since else None
 
 
 def onsets_ms(window: SlidingWindow, now_ms: int) -> dict[Signal, int]:
-    """When each of what stands now began: it is told a minute later."""
+    """Return the onset of each active anomaly, which is about a minute before it is reported."""
     return {
         Signal(ServiceName(it.service), it.kind): round(1_000 * it.since_s)
         for it in _standing(window, now_ms)
@@ -74,14 +74,14 @@ def _standing(window: SlidingWindow, now_ms: int) -> Sequence[StandingSign]:
 
 
 def _hurts(window: SlidingWindow, manifest: Manifest, sign: StandingSign, now_ms: int) -> bool:
-    """Whether a sign alone is reason enough to open an incident."""
+    """Check whether an anomaly alone justifies opening an incident."""
     match sign.kind:
         case SignalKind.LATENCY:
             return _is_slow(
                 window, sign, now_ms / 1_000, LOST_SHARE * manifest.objective.latency_ms
             )
         case SignalKind.LOGS:
-            # Where somebody tells how its requests go, that says whether they suffer.
+            # If the service has request metrics, those decide whether there is an impact.
             return not any(
                 callee == sign.service and window.hears_link((caller, callee), now_ms)
                 for caller, callee in window.links
@@ -92,11 +92,11 @@ def _hurts(window: SlidingWindow, manifest: Manifest, sign: StandingSign, now_ms
             return True
 
 
-# --- lost time -----------------------------------------------------------------------------------
+# --- Added latency --------------------------------------------------------------------------------
 
 
 def _is_slow(window: SlidingWindow, sign: StandingSign, now_s: float, most_ms: float) -> bool:
-    """Whether a call loses more than ``most_ms`` against what was usual before."""
+    """Check whether calls take more than ``most_ms`` longer than they did before the anomaly."""
     if sign.metric:
         series = window.history.series.get((sign.service, sign.metric))
         return has_slowed(series, sign.metric, sign.since_s, most_ms)
@@ -109,7 +109,7 @@ def _is_slow(window: SlidingWindow, sign: StandingSign, now_s: float, most_ms: f
 
 
 def _lost_ms(binned: Binned, since_s: float, now_s: float) -> float:
-    """How much longer something takes since then, in the median."""
+    """Return the increase in the median duration since ``since_s``."""
     before = _values(binned, since_s - BEFORE_S, since_s - BIN_S)
     since = _values(binned, since_s, now_s)
     if min(len(before), len(since)) < LEAST_VALUES:
@@ -122,7 +122,11 @@ def _values(binned: Binned, from_s: float, to_s: float) -> list[float]:
 
 
 def has_slowed(series: Series | None, metric: str, since_s: float, most_ms: float) -> bool:
-    """The same of a metric, by the unit in its name; where that says none, by how many times."""
+    """Check whether a latency metric has risen by more than ``most_ms`` since ``since_s``.
+
+    The unit is taken from the metric's name. Without a unit, the metric must have risen by the
+    factor ``MUCH_SLOWER``.
+    """
     if series is None:
         return False
     series = rated(metric, series)

@@ -1,9 +1,10 @@
-"""Whose trouble is somebody's work, and which run may not be ended now (pure).
+"""Suppression of incidents and actions during manual restarts and deployments. No I/O.
 
-Who restarts or deploys a service knows that it is away for a moment, and so do its callers: nothing is opened for
-that. And no run is ended that is only beginning, or that its orchestrator is about to replace by itself: another
-restart would make everybody wait longer. That grace period holds back actions only: requests that fail for longer
-than a usual start (``View.outage_from_ms``) open an incident.
+A service that is being restarted or deployed is expected to be down briefly, so neither it nor its
+callers open an incident. The swarm also does not restart a process that is still starting or that
+its orchestrator is about to replace, because that would prolong the outage. This grace period holds
+back actions only: requests that fail for longer than a usual start (``View.outage_from_ms``) open
+an incident.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -23,18 +24,17 @@ from engine.vocabulary import (
 )
 
 AFTER_MS = 3_000
-"""So long after a service is back its callers' pools and our own questions may still have to find that out."""
+"""Time that callers' pools and the agents' probes may need to notice that a service is back."""
 REMEMBERED_MS = 60_000
-"""Longer than any sense looks back at what it has counted."""
+"""Longer than the lookback period of any detector."""
 RECOVERS_MS = 20_000
 """After a start that took long enough to open an incident, the agents need this long to see the recovery."""
 STATUS_LATE_MS = 2_500
 """Agents request the status once a second."""
 TRIES_MS = 30_000
-"""So long an incident waits for an orchestrator that tries again and again. Docker and Kubernetes never give up: then
-people have to know."""
+"""How long an incident waits while the orchestrator keeps restarting a service. Docker and Kubernetes never give up, so the incident must be escalated eventually."""
 MOST_MS = 150_000
-"""And so long for a start: whoever breaks anew in each is no longer starting."""
+"""How long an incident waits for a start. A service that fails in every start no longer counts as starting."""
 
 
 def calm_from_ms(
@@ -45,13 +45,13 @@ def calm_from_ms(
     is_mending: bool = False,
     of_requests: bool = False,
 ) -> Mapping[str, int]:
-    """By service, from when on what it suffers counts again; only of those that suffer from somebody's work.
+    """Return until when symptoms are suppressed, for each service affected by a restart or deploy.
 
-    Where no calls are known at all, everybody may call it, unless it is a job: that serves nobody. Whoever ``is_mending`` looks at what came of the
-    swarm's own restart from its beginning on.
-
-    Callers are excused until the service is overdue. So is the service itself with ``of_requests``; its own health
-    check and log are excused for the whole grace period, unless it answers with errors.
+    If no calls are known, every service counts as a caller of the restarted one, unless that is a
+    job. With ``is_mending``, the swarm's own restarts are evaluated from their beginning. Callers
+    are suppressed until the service is overdue. With ``of_requests``, so is the service itself. Its
+    own health check and log are suppressed for the whole grace period, unless it responds with
+    errors.
     """
     found: dict[str, int] = {}
     for spec in manifest.service:
@@ -104,9 +104,9 @@ def overdue_starts(window: SlidingWindow, now_ms: int) -> list[ServiceName]:
 
 
 def awaits_status(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
-    """Check whether the orchestrator has just stopped reporting on ``services`` or their dependencies.
+    """Check whether the orchestrator just stopped reporting on ``services`` or their dependencies.
 
-    Docker does so while it restarts many containers, so somebody's work may still explain their failures.
+    Docker does so while it restarts many containers, so a manual restart may still explain the failures.
     """
     if window.awaits_all:
         return False
@@ -124,18 +124,18 @@ def awaits_status(window: SlidingWindow, services: Collection[ServiceName], now_
 
 
 def is_stopped(window: SlidingWindow, service: ServiceName) -> bool:
-    """Whether somebody has stopped ``service``: then nobody wants it to answer."""
+    """Check whether ``service`` was stopped on purpose and is not expected to respond."""
     view = window.life(service)
     return view is not None and view.life.state is State.STOPPED
 
 
 def is_one_of_many(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether most others do not answer well either, though they do not need ``service``.
+    """Check whether most services that do not depend on ``service`` also fail health checks.
 
-    A machine that has too much to do, or a table that is locked, is mended by no restart of one of them.
+    Restarting one service does not fix a shared cause, such as an overloaded machine or a locked table.
     """
     if window.awaits_all or not window.bad_answers(service, 0, now_ms):
-        return False  # In a rehearsal the senses see to it.
+        return False  # In the demo, the detectors handle this case.
     if window.dead_for(service, now_ms)[0] or window.is_halted(service, now_ms):
         return False
     needing = {service, *window.manifest.callers_of(service)}
@@ -145,7 +145,7 @@ def is_one_of_many(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
 
 
 def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
-    """Why ``action`` may not be done now to the run that it would end; empty where it may."""
+    """Return why ``action`` must not run now, or an empty string if it may."""
     view = window.life(action.service)
     if view is not None and view.life.hold:
         return str(view.life.hold)
@@ -158,13 +158,13 @@ def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
     if view is None:
         return ""
     if view.life.state is State.DEAD and view.life.again:
-        # Another release may be what it needs: that is not what its orchestrator tries.
+        # Allow a rollback, because the orchestrator only retries the same release.
         return _RETRIED if isinstance(action, RestartService) else ""
     status = window.status(action.service)
     if status is not None and status.exit == ON_DEMAND:
         return f"it is {ON_DEMAND}"
     if isinstance(action, RollBack) and view.erring_ms and view.is_overdue(now_ms):
-        return ""  # It has started, and fails.
+        return ""  # It has finished starting and is failing.
     was_slow = view.worked_ms - (view.down_ms or view.life.since_ms) >= START_OUTAGE_MS
     if was_slow and view.life.state in STARTS and now_ms - view.serving_ms < RECOVERS_MS:
         return _FAILS_AFTER_START if view.erring_ms else "it has only just finished a slow start"
@@ -176,7 +176,7 @@ def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
 
 
 def why_it_waits(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
-    """Why the swarm does not restart ``service`` now; empty where it may."""
+    """Return why the swarm must not restart ``service`` now, or an empty string if it may."""
     status = window.status(service)
     if status is None or status.generation is None or not window.knows_status(service, now_ms):
         return ""
@@ -184,14 +184,14 @@ def why_it_waits(window: SlidingWindow, service: ServiceName, now_ms: int) -> st
 
 
 def refuses(window: SlidingWindow, plan: Plan, now_ms: int) -> bool:
-    """Whether a plan would end a run that is left in peace, as far as this agent sees."""
+    """Check whether, in this agent's view, any action of ``plan`` must not run now."""
     return any(why_not_now(window, action, now_ms) for action in plan.actions)
 
 
 def is_worth_waiting(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
-    """Whether to wait on, since then, for ``service`` to come back by itself."""
+    """Check whether to keep waiting, having begun at ``since_ms``, for ``service`` to recover."""
     view = window.life(service)
     if view is not None and view.life.state is State.STOPPED and view.is_overdue(now_ms):
         return False  # Only a person may start it again.

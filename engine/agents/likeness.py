@@ -1,10 +1,10 @@
-"""What earlier incidents say about an open one: a small, bounded weight for what it was then (pure).
+"""A small, bounded boost for hypotheses that match similar past incidents. No I/O.
 
-Counted are only incidents that ended with a repair of what was suspected: there the council was right.
-How like two incidents are follows from typed signatures alone: which kinds of signals were off, at which
-place in the call graph as seen from the suspect, and what kind of fault that had. All of it is in the fold,
-so every agent remembers the same. Nothing is suspected because of a memory: it only moves what an agent
-suspects already, by less than a single good observation does. Plans are judged without it.
+Only incidents that were resolved by fixing the suspected service count, because their diagnosis was
+right. Similarity uses typed signatures only: the kinds of anomalous signals, their position in the
+call graph relative to the suspect, and the kind of fault. All of that is in the state machine, so
+every agent has the same history. History never creates a hypothesis. It shifts existing ones by
+less than a single good observation does, and is not used to assess plans.
 """
 
 from collections.abc import Iterable, Sequence
@@ -21,17 +21,17 @@ from engine.council.state import Remembered
 from engine.vocabulary import Evidence, Hypothesis, ServiceName, SignalKind
 
 MOST_WEIGHT = 0.7
-"""Natural-log odds: however many incidents were like this one, they at most double what speaks for it."""
+"""In natural-log odds. Any number of similar incidents can at most double the odds."""
 LEAST_LIKENESS = 0.5
-"""Of two signatures that share less, neither says anything of the other."""
+"""Signatures with less overlap count as unrelated."""
 ELSEWHERE = 0.5
-"""What an incident of another service counts beside one of the same."""
+"""Weight of an incident in another service, relative to one in the same service."""
 MAX_NAMED = 3
 Signals = tuple[tuple[ServiceName, SignalKind], ...]
 
 
 class Like(NamedTuple):
-    """An earlier incident, and how like it is: 0 to 1."""
+    """A past incident and its similarity, from 0 to 1."""
 
     past: Remembered
     likeness: float
@@ -40,8 +40,8 @@ class Like(NamedTuple):
 def with_memory(
     hypotheses: Sequence[Hypothesis], incident: Incident, council: Council
 ) -> tuple[Hypothesis, ...]:
-    """``hypotheses``, the most probable first, with what the council's closed incidents add to each."""
-    # The first format has no word by which an incident could be named as a reason.
+    """Return ``hypotheses`` reweighted by similar closed incidents, most probable first."""
+    # Ledger format 1 cannot cite an incident as evidence.
     if council.law.fold == 1 or not council.memory or not hypotheses:
         return tuple(hypotheses)
     memory = _Memory(council.memory, council.manifest)
@@ -62,13 +62,13 @@ def with_memory(
 
 
 def weight_of(likes: Iterable[Like]) -> float:
-    """How far they move a hypothesis together, in natural-log odds: never as far as ``MOST_WEIGHT``."""
+    """Return the total weight of similar incidents in natural-log odds, below ``MOST_WEIGHT``."""
     total = sum(it.likeness for it in likes)
     return MOST_WEIGHT * total / (total + 1)
 
 
 class _Memory:
-    """The incidents that ended with a repair of what was suspected, in one fleet."""
+    """A fleet's past incidents that were resolved by fixing the suspected service."""
 
     def __init__(self, memory: Iterable[Remembered], manifest: Manifest) -> None:
         self._proven = [
@@ -77,13 +77,13 @@ class _Memory:
             if any(helped and service == it.service for service, _, helped in it.repairs)
         ]
         self._manifest = manifest
-        # Most incidents are like others: each service and each signature is looked at once.
+        # Many incidents are alike, so cache the result for each service and signature.
         self._callers = cache(manifest.callers_of)
         self._seen = cache(self._seen_from)
         self._kin = cache(self._kinship)
 
     def like(self, hypothesis: Hypothesis, signals: Signals) -> list[Like]:
-        """Those that looked as this one does if ``hypothesis`` is right, the most like first."""
+        """Return the past incidents that match ``hypothesis`` and ``signals``, most similar first."""
         now = self._seen(hypothesis.service, signals)
         found = []
         for past in self._proven:
@@ -105,7 +105,7 @@ class _Memory:
     def _seen_from(
         self, suspect: ServiceName, signals: Signals
     ) -> frozenset[tuple[str, SignalKind]]:
-        """Each signal by its place: at the suspect, at whoever suffers with it, or at others."""
+        """Label each signal by its position: at the suspect, at one of its callers, or elsewhere."""
         suffering = self._callers(suspect)
 
         def place(service: ServiceName) -> str:
@@ -117,7 +117,7 @@ class _Memory:
 
 
 def _named(suspect: ServiceName, likes: Sequence[Like], weight: float) -> list[Evidence]:
-    """The incidents that count most, and between them the whole weight."""
+    """Return the most similar incidents as evidence, with ``weight`` divided among them."""
     named = likes[:MAX_NAMED]
     total = sum(it.likeness for it in named)
     return [

@@ -1,11 +1,12 @@
-"""What an agent does next: the duties that follow from the council's fold and its own window (pure).
+"""The planner, which chooses an agent's next operations from the state and its window. No I/O.
 
-The mind holds no clock: wall time and monotonic time come in with every step. What it has said is
-remembered, because saying something different later would be evidence against it; the process
-around it keeps that memory on disk (``StatementLog``).
+The planner has no clock. Wall time and monotonic time are passed to every step. Its statements are
+remembered, because a contradictory one would be proof of misbehaviour. The agent process stores
+them on disk (``StatementLog``).
 
-Here is who speaks when, and that each thing is said once. What there is to say is found out by others:
-``opening``, ``diagnosis`` and ``conclusive``, ``resolution``, ``assessment``, ``verification``.
+This module decides which agent submits an operation and when, and that it does so only once. The
+content comes from ``opening``, ``diagnosis``, ``conclusive``, ``repair_planning``, ``assessment``
+and ``verification``.
 """
 
 from collections.abc import Iterator
@@ -66,7 +67,7 @@ from engine.vocabulary import (
     Worse,
 )
 
-# With what other modules define and programs import from here.
+# Includes names that other modules define and that external programs import from here.
 __all__ = [
     "CONCLUSIVE_PERMILLE",
     "DEPUTY_OPENS_AFTER_MS",
@@ -79,7 +80,7 @@ __all__ = [
 ]
 
 PEER_PROPOSES_AFTER_MS = 500
-"""How long each agent of a role leaves the plan to the one before: one is judged sooner than three."""
+"""Delay between the proposals of agents with the same role. One plan is assessed faster than three."""
 
 OVERDUE_ESCALATES_MS = 5_000
 """How long an incident still waits for an overdue start while users fail."""
@@ -87,23 +88,23 @@ SAY_AGAIN_MS = 30_000
 _STANDING = "standing"
 MOST_SEEN = 64
 MOST_AT_ONCE = 8
-"""Of what can wait; a whole fleet may have been restarted."""
+"""Limit per step on operations that are not urgent. A whole fleet may have been restarted."""
 
 
 class StatementLog(Protocol):
-    """Remembers, over crashes too, what this agent has said where it must not say two things."""
+    """Crash-safe record of the statements that this agent must never contradict."""
 
     def recall(self, identity: str) -> Operation | None:
-        """What was said under ``identity``."""
+        """Return the operation stored under ``identity``, or None."""
         ...
 
     def remember(self, identity: str, operation: Operation) -> None:
-        """Keep ``operation``; durable when it returns."""
+        """Store ``operation``. It is durable when this call returns."""
         ...
 
 
 class Mind:
-    """One agent's reasoning over its own window and the council's state."""
+    """Decides which operations one agent submits, from its window and the state machine."""
 
     def __init__(
         self,
@@ -113,7 +114,7 @@ class Mind:
         window: SlidingWindow,
         spoken: StatementLog,
     ) -> None:
-        """Begin with nothing seen; ``council`` and ``window`` are kept up to date by the shell."""
+        """Start without history. The caller keeps ``council`` and ``window`` up to date."""
         role = role_of(agent, council.genesis)
         assert role is not None, f"{agent} is no agent of this cluster"
         self.agent = agent
@@ -126,12 +127,12 @@ class Mind:
         self._stopwatch = Stopwatch()
         self._said: set[tuple[str, ...]] = set()
         self._seen: dict[IncidentKey, tuple[Anomaly, ...]] = {}
-        """By open incident, what this process itself saw when it said so."""
+        """For each open incident, the anomalies with which this process reported or confirmed it."""
 
-    # --- one step -------------------------------------------------------------------------------
+    # --- One step ---------------------------------------------------------------------------------
 
     def step(self, now: Now) -> list[Operation]:
-        """Everything that this agent has to say now; each thing is said once."""
+        """Return the operations to submit now. Each is returned only once."""
         self._window.forget_alerts(now.unix_ms)
         said: list[Operation] = list(self._lookout.watch(now))
         for operation in said:
@@ -141,7 +142,7 @@ class Mind:
             said += self._attend(incident, now)
         epoch = str(self._council.genesis.epoch)
         said += islice(self._stand_by(epoch, now), MOST_AT_ONCE)
-        # What is remembered is bounded by what is open.
+        # Keep state for open incidents only, so that memory use is bounded.
         live = {incident.key for incident in self._council.open_incidents}
         self._stopwatch.keep_only(live)
         self._said = {key for key in self._said if key[1] in live or key[1] == epoch}
@@ -151,29 +152,32 @@ class Mind:
         return said
 
     def _stand_by(self, epoch: str, now: Now) -> Iterator[Operation]:
-        """What there is to say beside incidents."""
+        """Yield the pending operations that do not belong to an incident."""
         waiting = standing_orders.due(self._council, self._window, self.agent, now.unix_ms)
         due = {(_STANDING, epoch, digest_of("said", encode(it)).hex()): it for it in waiting}
-        # What the log has is due no more, and need not be remembered.
+        # An operation that is in the ledger is no longer due and can be forgotten.
         self._said = {it for it in self._said if it[0] != _STANDING or it in due}
         for identity, operation in due.items():
             if self._once(*identity):
                 yield operation
 
     def _once(self, *identity: str) -> bool:
-        """Whether this was not said before; ``identity`` names its incident, or the epoch, second."""
+        """Record ``identity`` and return whether it is new.
+
+        Its second element must be the incident key or the epoch.
+        """
         if identity in self._said:
             return False
         self._said.add(identity)
         return True
 
     def _attend(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """What there is to say of an open incident, by where it is."""
+        """Yield the operations that the status of an open incident calls for."""
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
         yield from self._cite(incident)
         if self._council.worked_on(incident) is not None:
-            # It waits for people, and so does every step's time.
+            # The incident is waiting for an operator, so step timeouts are paused.
             self._stopwatch.begin_anew(incident, now)
             yield from self._judge_recovered(incident, now)
             return
@@ -198,7 +202,7 @@ class Mind:
         yield from self._elapse(incident, now)
 
     def _comes_back(self, incident: Incident, now: Now) -> bool:
-        """Whether what is suspected is just being started: until it serves, no plan is missed."""
+        """Check whether the suspect is starting up, in which case no plan is needed yet."""
         diagnosed = incident.last_diagnosis
         if incident.status is not IncidentStatus.DIAGNOSED or diagnosed is None:
             return False
@@ -206,7 +210,7 @@ class Mind:
             return False
         suspect = diagnosed.hypotheses[0].service
         if is_one_of_many(self._window, suspect, now.unix_ms):
-            return False  # Nothing that comes by itself is waited for.
+            return False  # A widespread failure is not a startup that will end by itself.
         if not why_it_waits(self._window, suspect, now.unix_ms):
             return False
         since_ms = self._stopwatch.awaited(incident, now).unix_ms
@@ -216,7 +220,7 @@ class Mind:
             return False  # The grace period must not delay the page.
         return is_worth_waiting(self._window, suspect, since_ms, now.unix_ms)
 
-    # --- whose turn it is -----------------------------------------------------------------------
+    # --- Which agent acts -------------------------------------------------------------------------
 
     def _is_my_turn(self, incident: Incident, role: Role, step: Step) -> bool:
         if self.role is role:
@@ -224,11 +228,11 @@ class Mind:
         return self._council.says_enough(incident.attempt.elapsed.get(step, ()))
 
     def _peers_ahead(self, attempt: int) -> int:
-        """How many agents of the same role come first; whoever began an attempt is last in the next."""
+        """Return how many agents of this role go first. The order rotates with each attempt."""
         peers = [it.id for it in self._council.genesis.agents if it.role == self.role]
         return (peers.index(self.agent) - attempt + 1) % len(peers)
 
-    # --- from a claim to a plan -----------------------------------------------------------------
+    # --- From a claim to a plan -------------------------------------------------------------------
 
     def _corroborate(self, incident: Incident, now: Now) -> Iterator[Operation]:
         waiting = {IncidentStatus.CLAIMED, IncidentStatus.OPEN}
@@ -240,7 +244,7 @@ class Mind:
             yield Corroborated(incident.key, signs)
 
     def _cite(self, incident: Incident) -> Iterator[Operation]:
-        """Name what showed this agent the trouble, so that it outlives whoever has seen it."""
+        """Cite the sources that showed this agent the incident, so that they survive its restart."""
         seen = self._seen.get(incident.key)
         if self._council.law.fold < Cited.SINCE or seen is None:
             return
@@ -268,7 +272,7 @@ class Mind:
         if not is_conclusive(suspected, self._window, since, now):
             return
         if not suspected and self._has_yet_to_look(said_ill(incident), incident, now):
-            return  # Others have; when the time for a diagnosis is over, they may say who it is.
+            return  # Other agents have probed already, and may diagnose once this step times out.
         if self._once("diagnosed", incident.key, str(incident.attempt.number)):
             fold = self._council.law.fold
             hypotheses = known_hypotheses(suspected, fold)
@@ -295,18 +299,18 @@ class Mind:
             self._council.law.catalogue,
         )
         if plan is None or rests_on_relayed(plan, self._council, self._window, now.unix_ms):
-            return  # When nobody else sees it either, people get it.
+            return  # If no other agent has direct evidence either, the incident is escalated.
         opened_ms = self._stopwatch.opened_ms(incident, now)
         if may_be_in_vain(plan, self._window, opened_ms, now.unix_ms):
             return
         if self._once("proposed", incident.key, str(incident.attempt.number)):
-            # A margin below what signers accept: their clocks may be behind ours.
+            # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
             not_after_ms = now.unix_ms + span_ms(plan, self._council) * 9 // 10
             lasting = msgspec.structs.replace(plan, not_after_ms=not_after_ms)
             yield Proposed(incident.key, incident.attempt.number, lasting)
 
     def _is_for_people(self, incident: Incident, now: Now) -> bool:
-        """Whether what is suspected most can only be mended by people, as far as this agent sees."""
+        """Check whether, on this agent's evidence, only an operator can fix the top hypothesis."""
         diagnosed = incident.last_diagnosis
         if diagnosed is None or not diagnosed.hypotheses:
             return False
@@ -318,7 +322,7 @@ class Mind:
             self._council.law.catalogue,
         )
 
-    # --- from a plan to its certificate ---------------------------------------------------------
+    # --- From a plan to its certificate -----------------------------------------------------------
 
     def _assess_all(self, incident: Incident, now: Now) -> Iterator[Operation]:
         for proposal in list(incident.attempt.proposals.values()):
@@ -333,14 +337,14 @@ class Mind:
                 try:
                     self._spoken.remember(identity, given)
                 except OSError:
-                    continue  # The disk is full: it is said once it can be kept.
+                    continue  # The disk is full. Submit the assessment once it can be stored.
             if self._once("assessed", incident.key, proposal.digest.hex()):
                 yield given
 
     def _assess(self, incident: Incident, proposal: Proposal, now: Now) -> Operation | None:
-        """This agent's word on a plan; None while it may still come to see something.
+        """Return this agent's assessment of a plan, or None to wait for more evidence.
 
-        Whoever has not asked the suspect himself since the trouble began neither refuses nor abstains before he has.
+        An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
         judgement = judge(
             self.role, proposal.plan, incident, self._council, self._window, now.unix_ms
@@ -363,20 +367,20 @@ class Mind:
         )
 
     def _may_look(self, services: set[ServiceName], incident: Incident, now: Now) -> bool:
-        """Whether some agent's turn to ask these ``services`` may be still to come since the trouble began."""
+        """Check whether some agent may not yet have probed ``services`` since the incident began."""
         if self._window.awaits_all or not any(map(self._window.is_asked, services)):
             return False
         return self._stopwatch.open_for_ms(incident, now) < all_asked_ms(self._council.genesis.n)
 
     def _has_yet_to_look(self, services: set[ServiceName], incident: Incident, now: Now) -> bool:
-        """Whether this agent's own is."""
+        """Check whether this agent has yet to probe ``services`` since the incident began."""
         if not self._may_look(services, incident, now):
             return False
         opened_ms = self._stopwatch.opened_ms(incident, now)
         return any(has_yet_to_look(self._window, it, opened_ms, now.unix_ms) for it in services)
 
     def _find_outdated(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """Say which plans wait for a word though they could not be carried out any more."""
+        """Yield ``Outdated`` for each pending plan that can no longer be executed."""
         if self._council.law.fold < Outdated.SINCE:
             return
         for proposal in incident.attempt.proposals.values():
@@ -387,17 +391,20 @@ class Mind:
                 yield Outdated(incident.key, proposal.digest)
 
     def _renew(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """Have a plan made anew whose last minutes a freeze has taken: nobody failed, so no attempt is used up."""
+        """Request a new plan if a freeze used up the end of the current plan's lifetime.
+
+        Nothing failed, so this does not use up an attempt.
+        """
         live = incident.attempt.live
         if live is None or self._council.law.fold < Outdated.SINCE:
             return
-        # Who has started since the freeze knows of it only by a plan that came to him too late.
+        # An agent that started after the freeze only sees that the plan arrived already expired.
         came_late = self._stopwatch.entered(incident, now).unix_ms >= live.plan.not_after_ms
         is_short = live.plan.not_after_ms - now.unix_ms < TO_ANSWER_MS
         if (self._council.frozen and is_short) or came_late:
             self._stopwatch.hold_up(incident, now)
         is_over = now.unix_ms >= live.plan.not_after_ms + PAST_THE_END_MS
-        # One that is only proposed rests until the thaw, however long that takes.
+        # A plan that is only proposed stays pending until the unfreeze, however long that takes.
         is_due = is_over and incident.status is not IncidentStatus.PROPOSED
         is_renewed = is_due and self._stopwatch.was_held_up(incident)
         if is_renewed and self._once("outdated", incident.key, live.digest.hex()):
@@ -415,7 +422,7 @@ class Mind:
             signature = sign_body(body, self._signer)
             yield Certified(incident.key, chosen.digest, digest, signature)
 
-    # --- what came of it ------------------------------------------------------------------------
+    # --- Verifying the outcome --------------------------------------------------------------------
 
     def _judge_recovered(self, incident: Incident, now: Now) -> Iterator[Operation]:
         underway = {IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
@@ -430,19 +437,20 @@ class Mind:
         number = str(attempt.number)
         if self._had_gone(incident, now) and self._once("eased", incident.key, number):
             yield Eased(incident.key, attempt.number)
-            return  # It has to count before the incident is over.
-        # Said again as long as it does not count: trouble may have come back in between.
+            return  # ``Eased`` must take effect before the incident closes.
+        # Resubmit until it takes effect, because the failure may have recurred in between.
         again = str(now.monotonic_ms // SAY_AGAIN_MS)
         named = named_by(self.agent, incident, self._council)
         if named:
-            # The next word comes once this one counts: they may be ordered the other way round.
+            # Submit ``Recovered`` only after this takes effect, or they might be ordered in
+            # reverse.
             if self._once("cleared", incident.key, number, again):
                 yield Cleared(incident.key, named[:MAX_ITEMS])
         elif self._once("recovered", incident.key, number, str(incident.status), again):
             yield Recovered(incident.key, attempt.number)
 
     def _had_gone(self, incident: Incident, now: Now) -> bool:
-        """Whether the trouble was gone before the repair: then that did not help."""
+        """Check whether the failure ended before the fix, which means that the fix did not help."""
         if incident.status is not IncidentStatus.ACTED or self._council.law.fold < Eased.SINCE:
             return False
         begun_ms = self._stopwatch.certified_ms(incident, now)
@@ -458,7 +466,7 @@ class Mind:
             yield Worse(incident.key, attempt.number)
 
     def _elapse(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """Say which steps have had their time, by this agent's own monotonic clock."""
+        """Yield ``Elapsed`` for each step that has timed out on this agent's monotonic clock."""
         attempt, waited_ms = incident.attempt, self._stopwatch.waited_ms(incident, now)
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
         is_for_people = self._is_for_people(incident, now)

@@ -35,7 +35,7 @@ MAX_PROBES = 4_096
 LOOKBACK_MS = 300_000
 """Probes from this long before an incident opened are included: the failure began earlier."""
 MAX_PAUSE_MS = 45_000
-"""A longer pause ends a run, so that no run spans a period without data."""
+"""A longer pause ends a ``ProbeRun``, so that none spans a period without data."""
 MAX_CLAIMS = 64
 
 
@@ -49,7 +49,7 @@ class ObservationRecorder:
     """The source of one agent's ``EntryTimes`` and ``ProbeSummary`` operations."""
 
     def __init__(self, agent: AgentId, council: Council) -> None:
-        """Start with nothing recorded. The shell applies entries to ``council``."""
+        """Start with nothing recorded. The caller applies entries to ``council``."""
         self._agent = agent
         self._council = council
         self._times: deque[EntryTime] = deque(maxlen=HORIZON)
@@ -57,7 +57,7 @@ class ObservationRecorder:
         self._offset_ms: int | None = None
         """Wall clock minus monotonic clock at the previous dated entry."""
         self._claimed_ms: dict[IncidentKey, int] = {}
-        """When this agent submitted each claim that has not been ordered yet (monotonic)."""
+        """Monotonic time at which this agent submitted each claim that is not ordered yet."""
         self._opened_ms: dict[IncidentKey, int] = {}
         self._probes: deque[_ProbeResult] = deque(maxlen=MAX_PROBES)
         self._newest_probe_ms: dict[str, int] = {}
@@ -69,7 +69,7 @@ class ObservationRecorder:
             self._claimed_ms.setdefault(operation.incident, now.monotonic_ms)
 
     def record_probes(self, newest: Iterable[Tried], now: Now) -> None:
-        """Record those of the newest results of the user-facing probes that were not seen before."""
+        """Record the latest results of the user-facing probes, skipping those already seen."""
         for it in newest:
             if self._newest_probe_ms.get(it.service) == it.at_ms:
                 continue
@@ -143,7 +143,10 @@ class ObservationRecorder:
 def _runs(
     probes: Iterable[_ProbeResult], opened_ms: int | None, closed_ms: int
 ) -> tuple[ProbeRun, ...]:
-    """Compress results into runs, oldest first. No run spans the opening of the incident."""
+    """Group consecutive equal results into ``ProbeRun`` values, oldest first.
+
+    No group spans the opening of the incident.
+    """
     runs: list[ProbeRun] = []
     previous: _ProbeResult | None = None
     for it in sorted(probes):
@@ -160,6 +163,6 @@ def _runs(
         else:
             runs.append(ProbeRun(it.succeeded, 1, age_ms, age_ms))
         previous = it
-    # If there are too many, successes go first: a lost failure would read as good news.
+    # If there are too many, drop successes first, because a lost failure would hide impact.
     kept = sorted(runs, key=lambda it: (it.succeeded, it.last_age_ms))[:MAX_ITEMS]
     return tuple(sorted(kept, key=lambda it: -it.first_age_ms))

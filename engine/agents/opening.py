@@ -1,6 +1,6 @@
-"""How an incident begins for one agent: it warns of what is coming, opens what is wrong, and bears others out (pure).
+"""How an agent warns of forecast problems, opens incidents and confirms others' claims. No I/O.
 
-What the council makes of these words is in ``engine.council.seeing``.
+``engine.council.seeing`` applies these operations to the state machine.
 """
 
 from collections.abc import Iterator, Sequence
@@ -28,26 +28,25 @@ from engine.vocabulary import (
 )
 
 DEPUTY_OPENS_AFTER_MS = 1_500
-"""How long an agent of another role sees an anomaly before it opens the incident itself.
+"""How long an agent without the detection role waits before it opens an incident itself.
 
-Agents look once a second, each at its own moment: whoever has the role sees the same within one.
+Agents poll once a second at different offsets, so the detection agent sees an anomaly within a second.
 """
 SETTLE_MS = 4_000
-"""An incident that closed this recently is not opened anew by what still stands in the window."""
+"""Time after an incident closes during which leftover data in the window opens no new one."""
 FURTHER_OPENS_AFTER_MS = 2_000
-"""So much longer something else must be wrong while an incident is open: it may still turn out to be
-a symptom of that one."""
+"""Extra wait while another incident is open, because the anomaly may be one of its symptoms."""
 AWAITS_STATUS_MS = 15_000
-"""So much longer something must be wrong while its orchestrator does not answer; a call to Docker times out at 10 s."""
+"""Extra wait while the orchestrator does not respond. A call to Docker times out after 10 s."""
 RESPEAK_MS = 5_000
-"""A claim to open that the fold has not taken by then is made anew, with the number then due."""
+"""A claim that the state machine has not accepted by then is repeated with the current number."""
 
 
 class Lookout:
-    """One agent's watch for trouble that no open incident explains."""
+    """Opens incidents for the anomalies of one agent that no open incident explains."""
 
     def __init__(self, agent: AgentId, role: Role, council: Council, window: SlidingWindow) -> None:
-        """Begin with nothing seen; ``council`` and ``window`` are kept up to date by the shell."""
+        """Start without history. The caller keeps ``council`` and ``window`` up to date."""
         self._agent = agent
         self._role = role
         self._council = council
@@ -59,11 +58,11 @@ class Lookout:
         """The subject of the newest claim."""
         self._closed_at = -SETTLE_MS
         self._over_ms = 0
-        """The same by the clock of the telemetry; 0 before any was closed."""
+        """Unix time at which the last incident closed, or 0 if none has."""
         self._closed_seen = council.closed
 
     def watch(self, now: Now) -> Iterator[Operation]:
-        """Open an incident when something is wrong, or is foreseen, that no open one explains."""
+        """Yield warnings, and open an incident for an unexplained anomaly or a near forecast."""
         if self._council.closed != self._closed_seen:
             self._closed_seen, self._closed_at = self._council.closed, now.monotonic_ms
             self._over_ms = now.unix_ms
@@ -86,7 +85,7 @@ class Lookout:
             self._uneasy_since = now.monotonic_ms
         is_crowded = len(waiting) >= MAX_OPEN_INCIDENTS
         if is_crowded and self._council.law.fold < Cited.SINCE:
-            return  # Nobody would hear it before another one ends.
+            return  # The claim would be ignored until another incident closes.
         patience = 0 if self._role is Role.DETECTION else DEPUTY_OPENS_AFTER_MS
         patience += FURTHER_OPENS_AFTER_MS if waiting else 0
         affected = {it.signal.service for it in anomalies}
@@ -95,14 +94,15 @@ class Lookout:
             patience += AWAITS_STATUS_MS
         settled = now.monotonic_ms - self._closed_at >= SETTLE_MS
         quiet = now.monotonic_ms - self._opened_at >= RESPEAK_MS
-        # What joins an incident uses no number up: the next may follow once this one counts.
+        # A claim that joins an incident uses no number, so the next may follow as soon as it
+        # applies.
         quiet |= is_crowded and self._claimed in taken
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
             yield Opened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
 
     def _taken(self, waiting: Sequence[Incident]) -> set[str]:
-        """The subjects of which nothing new can be said: an incident is about them, or stands for them."""
+        """Return the subjects that already have an incident or have joined one."""
         taken = {incident.subject for incident in waiting}
         for incident in waiting:
             taken.update(joined_subjects(incident, self._council))
@@ -112,7 +112,10 @@ class Lookout:
         return taken
 
     def signs_of(self, incident: Incident, now: Now) -> tuple[Anomaly, ...]:
-        """What this agent sees itself of an incident, and of no earlier one or one whose cause has been named."""
+        """Return this agent's anomalies that belong to ``incident``.
+
+        Anomalies that an earlier or already diagnosed incident explains are left out.
+        """
         waiting = self._council.open_incidents
         place = [it.key for it in waiting].index(incident.key)
         elsewhere = [
@@ -133,7 +136,7 @@ class Lookout:
         return detection.anomalies(self._window, manifest, now.unix_ms, self._over_ms)
 
     def _warn(self, now: Now) -> Iterator[Operation]:
-        """Tell the council what this agent's own forecasts say, until it has a word for each number."""
+        """Yield a warning for each forecast, until the state machine has it for the next incident key."""
         told = set[IncidentKey]()
         for forecast in prediction.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
@@ -152,7 +155,7 @@ class Lookout:
             )
 
     def _foretold(self, now: Now, scopes: Sequence[Scope]) -> ServiceName | None:
-        """A service that f+1 agents have warned of, this one among them, and that is near its limit."""
+        """Return a service near its limit about which this agent and at least f others have warned."""
         for forecast in prediction.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
             if any(service in scope.shows_at for scope in scopes):

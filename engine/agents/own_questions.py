@@ -1,8 +1,9 @@
-"""What an agent makes of the answers to its own questions, on a fleet of one's own (pure).
+"""Evaluation of an agent's own probes and health checks on a user's fleet. No I/O.
 
-The agents ask in turn (``engine.telemetry.turns``), so there are few answers, and each was worth waiting for. Two
-bad ones on end are enough to say so, and one where somebody else has. What was not better before is no
-fault, and neither is what a service answers that has only just been started.
+Agents probe in rotation (``engine.telemetry.turns``), so results are few and each has had a
+generous timeout. Two failures in a row open an incident, and one confirms another agent's claim. A
+check that never did better is not a fault, and neither is the response of a service that has just
+started.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -37,16 +38,16 @@ __all__ = [
 ]
 
 SAID_PERMILLE = (0, 900, 970, 990)
-"""By how many bad answers on end; the last for all more. One bears others out, two open an incident."""
+"""Likelihood by number of consecutive failures, with the last value for any more. One failure confirms a claim, and two open an incident."""
 SLOW_PERMILLE = (0, 700, 900, 970)
-"""Of answers that came, but late: a busy machine makes a page slow for a while, too."""
+"""Likelihood by number of consecutive slow responses. It is lower because a busy machine also slows a page for a while."""
 SLOW_TIMES = 3.0
-"""As long as usual, which an agent knows after some twenty minutes."""
+"""Multiple of the usual latency that counts as slow. An agent learns the usual latency in about twenty minutes."""
 REMEMBERED_MS = STANDS_MS
 WAITED_MS = 3_000.0
-"""Who got his error sooner did not wait for somebody who keeps others waiting."""
+"""A probe that failed sooner was not waiting for a blocked service."""
 LEAST_TIMED = 8.0
-"""Answers by which it is known how long a page usually takes."""
+"""Number of responses that are needed to know a page's usual latency."""
 INTERMITTENT_MS = 60_000
 INTERMITTENT_FAILURES = 3
 """So many failed probes within ``INTERMITTENT_MS`` are an outage even with good ones between them."""
@@ -57,23 +58,24 @@ NOBODY: Mapping[str, int] = MappingProxyType({})
 
 
 class Answers(NamedTuple):
-    """The newest answers to the page that users ask, as far as they are alike."""
+    """The latest consecutive results of the user-facing probe that are bad in the same way."""
 
     errors: int
     late: int
-    """Of which each took much longer than usual."""
+    """Number of responses that took much longer than usual."""
     since_ms: int
-    """When it was good last."""
+    """When the probe last succeeded."""
     asked_ms: int
-    """When the first of them was asked."""
+    """When the first probe of the streak was sent."""
 
 
 def in_question(incidents: Iterable[Incident], manifest: Manifest) -> frozenset[str]:
-    """The services in which somebody sees what these incidents are about, and the promises that may break by it.
+    """Return the services and user-facing probes to check more often because of ``incidents``.
 
-    Where that is only that users suffer, the cause may be anywhere on the way down from whom they ask: as long as
-    it is looked for, all of these are asked. Before and after, only what shows the trouble is, and whom a plan is
-    about, so that many see it soon. Whether users suffer is always asked, unless what they ask needs none of these.
+    If only user impact is known, the cause may be anywhere below the entry service, so all those
+    services are included while the cause is sought. Before and after that, only the services with
+    symptoms and the suspects of proposed plans are included, so that many agents see them soon. A
+    user-facing probe is always included unless it depends on none of these services.
     """
     signals, sought = set[Signal](), set[Signal]()
     planned = set[ServiceName]()
@@ -94,7 +96,7 @@ def in_question(incidents: Iterable[Incident], manifest: Manifest) -> frozenset[
 
 
 def _who_may_need(services: Collection[ServiceName], manifest: Manifest) -> set[ServiceName]:
-    """These ``services``, who calls them, and all of whom nobody knows whom they call."""
+    """Return ``services``, their callers, and all services whose dependencies are unknown."""
     if not services:
         return set()
     known = {it.caller for it in manifest.call}
@@ -103,13 +105,13 @@ def _who_may_need(services: Collection[ServiceName], manifest: Manifest) -> set[
 
 
 def suspects_of(incident: Incident) -> set[ServiceName]:
-    """Whom the plans before the council take for the cause."""
+    """Return the services that the pending plans name as the cause."""
     proposals = incident.attempt.proposals.values()
     return {it.plan.hypothesis.service for it in proposals if not it.refused}
 
 
 def said_ill(incident: Incident) -> set[ServiceName]:
-    """Who does not answer well, by the word of those who see this incident."""
+    """Return the services that the incident's witnesses report as failing health checks."""
     seen = (anomaly.signal for found in incident.witnesses.values() for anomaly in found)
     return {it.service for it in seen if it.kind is SignalKind.LIVENESS}
 
@@ -117,7 +119,7 @@ def said_ill(incident: Incident) -> set[ServiceName]:
 def has_yet_to_look(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
-    """Whether this agent's own question to ``service`` is still to come: its newest answer is a good one from before."""
+    """Check whether this agent's latest check of ``service`` passed but predates ``since_ms``."""
     if window.awaits_all or not window.is_asked(service):
         return False
     is_ill = bool(window.bad_answers(service, 0, now_ms))
@@ -125,9 +127,9 @@ def has_yet_to_look(
 
 
 def gets_no_answer(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether ``service`` refused this agent, or let it wait in vain, when it was asked last.
+    """Check whether this agent's latest health check of ``service`` was refused or timed out.
 
-    In a rehearsal all is asked every second, and one such answer says little.
+    This is always False in the demo, where checks run every second and one failure means little.
     """
     if window.awaits_all:
         return False
@@ -136,9 +138,9 @@ def gets_no_answer(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
 
 
 def awaited(window: SlidingWindow, now_ms: int) -> frozenset[str]:
-    """The services whose answers are awaited: somebody has started them, and nobody knows yet how they do.
+    """Return the services that were just started and whose health is not known yet.
 
-    Those who need them have work enough while they warm up, and are asked no sooner than ever.
+    Their callers are not probed early, because they are busy enough warming up.
     """
     lives = {it.name: window.life(it.name) for it in window.manifest.service}
     return frozenset(
@@ -154,9 +156,9 @@ def broken_promises(
     over_ms: int,
     calm: Mapping[str, int] = NOBODY,
 ) -> list[Anomaly]:
-    """What users suffer, by the page that this agent asks as one of them.
+    """Return the anomalies from this agent's probes of user-facing URLs.
 
-    ``calm`` says, by service, from when on that is not somebody's work.
+    ``calm`` gives, for each service, the time until which failures are suppressed.
     """
     found = []
     for (caller, callee), series in window.links.items():
@@ -176,35 +178,35 @@ def broken_promises(
 
 
 def is_kept(series: LinkSeries, now_ms: int) -> bool:
-    """Whether users were served when this agent was one of them last."""
+    """Check whether this agent's latest user-facing probe was neither failed nor slow."""
     answers = lately(series, 0, now_ms)
     return not answers.errors and not answers.late
 
 
 def is_kept_again(window: SlidingWindow, service: ServiceName, since_ms: int) -> bool:
-    """Whether users of ``service`` were served after ``since_ms``, when they asked last.
+    """Check whether the latest user-facing probe of ``service`` passed and is after ``since_ms``.
 
-    No bad answer is excused here: that somebody works on what users need keeps an incident from being opened, and
-    ends none. Shares of many requests are judged by ``engine.agents.aftermath``.
+    Suppression does not apply here: a manual restart can keep an incident from opening, but cannot
+    close one. Failure shares of real traffic are checked in ``engine.agents.aftermath``.
     """
     link = (USERS, service)
     series = window.links.get(link)
     if series is None or (series.last_ms or 0) <= since_ms:
         return False
-    newest = series.newest  # Whoever has heard one answer only has heard a good one.
+    newest = series.newest  # If there is only one result so far, it was a success.
     if newest is None or not window.is_own_page(link):
         return True
     return not newest.counts.errors and _intermittent(series, 0, newest.end_ms) is None
 
 
 def suffers_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
-    """Since when users are not served any more; None while they are."""
+    """Return since when the user-facing probes have been failing, or None if they pass."""
     asked = [lately(it, 0, now_ms) for link, it in window.links.items() if window.is_own_page(link)]
     return min((it.since_ms for it in asked if it.errors), default=None)
 
 
 def tried(agent: AgentId, window: SlidingWindow, now_ms: int) -> tuple[Tried, ...]:
-    """How ``agent`` was served when it asked last as one of the users, whoever is to blame."""
+    """Return the latest result of each user-facing probe of ``agent``, whatever the cause."""
     found = []
     for (caller, callee), series in window.links.items():
         newest = series.newest
@@ -217,14 +219,14 @@ def tried(agent: AgentId, window: SlidingWindow, now_ms: int) -> tuple[Tried, ..
 
 
 def let_users_wait(window: SlidingWindow, now_ms: int) -> frozenset[ServiceName]:
-    """Where users wait in vain: the last down the calls, from whom they ask on, who keep others waiting."""
+    """Return the deepest services on the call path that make user-facing probes time out."""
     asked = {
         callee
         for (caller, callee), series in window.links.items()
         if window.is_own_page((caller, callee)) and _is_waited_for(series, now_ms)
     }
     calls = {(it.caller, it.callee) for it in window.manifest.call}
-    # Nobody may know of a call that is seldom made, until it waits.
+    # A rare call may be unknown until it is seen waiting.
     calls |= {
         (it.name, callee) for it in window.manifest.service for callee in window.waits_for(it.name)
     }
@@ -237,7 +239,7 @@ def let_users_wait(window: SlidingWindow, now_ms: int) -> frozenset[ServiceName]
 def _below(
     callers: Collection[str], calls: Collection[tuple[str, ServiceName]]
 ) -> set[ServiceName]:
-    """All whom ``callers`` ask, directly or through others."""
+    """Return all services that ``callers`` call, directly or indirectly."""
     found = set[ServiceName]()
     new = {callee for caller, callee in calls if caller in callers}
     while new:
@@ -256,16 +258,16 @@ def _is_waited_for(series: LinkSeries, now_ms: int) -> bool:
 def has_seen_it_end(
     window: SlidingWindow, anomalies: Collection[Anomaly], since_ms: int, *, doubts: bool = True
 ) -> bool:
-    """Whether what ``anomalies`` are about was answered well since then, as far as this agent asks it.
+    """Check whether this agent's checks of the signals in ``anomalies`` passed after ``since_ms``.
 
-    With ``doubts`` a question that was never answered well speaks against it, too.
+    With ``doubts``, a check that has never passed also counts as failing.
     """
     for signal in {it.signal for it in anomalies}:
         if signal.caller == USERS:
             if not is_kept_again(window, signal.service, since_ms):
                 return False
         elif is_stopped(window, signal.service):
-            continue  # Nobody wants it to answer.
+            continue  # It was stopped on purpose, so it need not respond.
         elif signal.kind is SignalKind.LIVENESS:
             is_asked = doubts or window.is_asked(signal.service)
             if is_asked and not window.is_answered_well(signal.service, since_ms):
@@ -274,9 +276,9 @@ def has_seen_it_end(
 
 
 def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
-    """The newest answers after ``since_ms``, as far back as they are bad in the same way.
+    """Return the latest streak of failed or of slow probes after ``since_ms``.
 
-    Intermittent failures count as one run, so that a good answer between them does not hide them.
+    Intermittent failures count as one streak, so that a success between them does not hide them.
     """
     intermittent = _intermittent(series, since_ms, now_ms)
     if intermittent is not None:
@@ -301,7 +303,7 @@ def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
 
 
 def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> Answers | None:
-    """Return the recent failures if good answers separate them and the probe is not steady again."""
+    """Return the recent failures if successes separate them and the probe is not steady again."""
     failures = runs = good = begins_ms = asked_ms = 0
     for step in reversed(series.steps(now_ms - INTERMITTENT_MS, now_ms)):
         if step.end_ms <= since_ms or good >= STEADY_AFTER:
@@ -312,7 +314,7 @@ def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> Answers | N
         runs += bool(good) or not failures
         failures, good = failures + step.counts.errors, 0
         if runs == 1 and failures > SHORT_RUN:
-            return None  # A continuous outage ends with its first good answer, whatever came before it.
+            return None  # A continuous outage ends with its first success, whatever came before it.
         begins_ms = step.begin_ms
         asked_ms = max(begins_ms, step.end_ms - step.counts.busy_ms)
     is_intermittent = runs > 1 and failures >= INTERMITTENT_FAILURES

@@ -1,4 +1,4 @@
-"""What attempts of an incident teach: which actions are spent, which did not hold, and which hide what came of them (pure)."""
+"""Analysis of an incident's attempts: exhausted actions, failed fixes and load shedding. No I/O."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator
@@ -19,17 +19,18 @@ from engine.vocabulary import (
 )
 
 TRIES = 2
-"""Of what could not be done: a port may have been taken the first time."""
+"""Tries for an action that could not be executed. For example, a port may have been busy at first."""
 BEFORE_MS = 1_000
-"""What was asked while it was done may have met either run."""
+"""A request this close to the action may have reached the old or the new process."""
 
 
 def spent(incident: Incident, window: SlidingWindow) -> frozenset[tuple[ServiceName, str]]:
-    """Actions of earlier attempts that would not mend it now.
+    """Return the actions of earlier attempts that should not be tried again.
 
-    What was carried out is spent while the run that it left behind is there: doing it again would change
-    nothing. When that run has gone since, something new has happened, and it may be done again. What could
-    not be done is tried once more, and then spent: a setting that is missing will be missing again.
+    An executed action is exhausted while the process instance that it produced is alive, because
+    repeating it would change nothing. Once that instance is gone, the action may be repeated. An
+    action that could not be executed is retried once and is then exhausted, because a missing
+    setting would still be missing.
     """
     former = incident.attempts[:-1]
     done = {
@@ -45,9 +46,9 @@ def spent(incident: Incident, window: SlidingWindow) -> frozenset[tuple[ServiceN
 
 
 def did_not_hold(attempt: Attempt, window: SlidingWindow, acted_ms: int = 0) -> bool:
-    """Whether a run that this attempt's actions left behind has gone again.
+    """Check whether a process instance that this attempt started has gone down again.
 
-    What was said of it until ``acted_ms`` does not count: it was still starting then.
+    Status reports up to ``acted_ms`` are ignored, because the process was still starting.
     """
     return any(
         left is not None
@@ -58,27 +59,27 @@ def did_not_hold(attempt: Attempt, window: SlidingWindow, acted_ms: int = 0) -> 
 
 
 def replaced(incident: Incident) -> frozenset[ServiceName]:
-    """Services of which a repair in this incident has ended a run."""
+    """Return the services that were restarted or rolled back in this incident."""
     done = (action for attempt in incident.attempts for action, _ in _done(attempt))
     return frozenset(it.service for it in done if isinstance(it, (RestartService, RollBack)))
 
 
 def lapses_ms(attempt: Attempt) -> int:
-    """How long what an attempt has turned stays so before it goes back by itself; 0 for good."""
+    """Return how long an attempt's parameter changes last before reverting; 0 if permanent."""
     return max((1_000 * it.lapses_s for it in _turned(attempt)), default=0)
 
 
 def turned_away_ms(attempt: Attempt) -> int:
-    """For how long an attempt has requests turned away; 0 for none.
+    """Return for how long an attempt sheds load, or 0 if it does not.
 
-    They fail on purpose then, and say nothing of whether the repair helps.
+    Requests fail on purpose during that time and do not show whether the fix works.
     """
     shed = [it for it in _turned(attempt) if it.knob is Knob.ADMITTED]
     return max((1_000 * it.lapses_s for it in shed), default=0)
 
 
 def still_turns_away(attempt: Attempt, window: SlidingWindow) -> bool:
-    """Whether a service still turns requests away as it was told to, by the orchestrator's newest word."""
+    """Check whether the latest status shows that the attempt's load shedding is still active."""
     for action in _turned(attempt):
         status = window.status(action.service)
         dial = status.dial(action.knob, action.about) if status is not None else None
@@ -88,9 +89,9 @@ def still_turns_away(attempt: Attempt, window: SlidingWindow) -> bool:
 
 
 def had_gone(window: SlidingWindow, services: Collection[ServiceName], acted_ms: int) -> bool:
-    """Whether ``services`` did their work again before anything was done about it.
+    """Check whether ``services`` were seen to recover before the action at ``acted_ms``.
 
-    Then what was done did not end the trouble. Nothing is said where nobody has seen that.
+    If so, the action was not what ended the failure.
     """
     ill, well = list[int](), list[int]()
     for (_, callee), series in window.links.items():
@@ -111,7 +112,7 @@ def _turned(attempt: Attempt) -> list[Adjust]:
 
 
 def _done(attempt: Attempt) -> Iterator[tuple[Repair, Generation | None]]:
-    """Actions that were done, each with the run that it left behind, where that is known."""
+    """Yield each executed action with the process instance that it produced, if known."""
     for step, action in _with(OutcomeKind.DONE, attempt):
         yield action, attempt.generations.get(step)
 
@@ -121,7 +122,7 @@ def _not_done(attempt: Attempt) -> Iterator[Repair]:
 
 
 def _with(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tuple[int, Repair]]:
-    """The steps of an attempt with this outcome."""
+    """Yield the steps of an attempt that have the given outcome."""
     actions = attempt.certificate.plan.actions if attempt.certificate is not None else ()
     return (
         (it, action) for it, action in enumerate(actions) if attempt.outcomes.get(it) is outcome
@@ -129,7 +130,7 @@ def _with(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tuple[int, Repair]
 
 
 def _is_gone(service: ServiceName, run: Generation, window: SlidingWindow) -> bool:
-    """Whether the orchestrator says that this run is over; unknown is not gone."""
+    """Check whether the orchestrator reports that ``run`` has ended. Return False if unknown."""
     status = window.status(service)
     if status is None or status.generation is None or is_stopped(window, service):
         return False

@@ -1,4 +1,4 @@
-"""How long an agent waits for each step before it says ``Elapsed`` (pure)."""
+"""The timeout of each incident step, after which an agent submits ``Elapsed``. No I/O."""
 
 from collections.abc import Iterable
 
@@ -7,17 +7,17 @@ from engine.council import Incident, IncidentStatus
 from engine.vocabulary import Step
 
 HOPELESS_SHARE = 4
-"""By this the patience for a plan is divided, once an attempt has passed without any."""
+"""The timeout for a plan is divided by this after an attempt that produced no plan."""
 PAST_THE_END_MS = 1_000
-"""Beyond a plan's end, for clocks that differ: the actuator's may be behind ours."""
+"""Margin after a plan's expiry for clock skew. The actuator's clock may be behind."""
 TO_ANSWER_MS = 120_000
-"""Who has less than this left of a plan after a freeze was not asked in time."""
+"""A plan with less lifetime left after a freeze does not give the operator enough time."""
 
 
 def deadlines(incident: Incident, patience: Patience, entered_ms: int) -> list[tuple[Step, int]]:
-    """The steps that are awaited, and how long after the status was entered each is over.
+    """Return the pending steps with their timeouts, counted from the start of the current status.
 
-    ``entered_ms`` is the Unix time at which the agent saw the incident enter its status.
+    ``entered_ms`` is the Unix time at which the agent saw the incident enter that status.
     """
     match incident.status:
         case IncidentStatus.CLAIMED:
@@ -39,11 +39,11 @@ def deadlines(incident: Incident, patience: Patience, entered_ms: int) -> list[t
         case IncidentStatus.AWAITING_APPROVAL:
             return [(Step.APPROVE, to_end_ms(incident, entered_ms))]
         case IncidentStatus.DECIDED:
-            # One liar can keep the last signature of a certificate back until it suits him:
-            # before another attempt may begin, this one must be over for the actuator too.
+            # A Byzantine agent can hold back a certificate's last signature, so the plan must have
+            # expired for the actuator too before another attempt begins.
             return [(Step.CERTIFY, max(patience.certify_ms, to_end_ms(incident, entered_ms)))]
         case IncidentStatus.CERTIFIED:
-            # The actuator refuses after not_after; only then may the council go on without it.
+            # The actuator refuses a plan after not_after. Only then may the state machine move on.
             return [(Step.ACT, to_end_ms(incident, entered_ms))]
         case IncidentStatus.UNDOING:
             return [(Step.UNDO, max(patience.recover_ms, to_end_ms(incident, entered_ms)))]
@@ -62,12 +62,12 @@ def suited(
     is_blind: bool = False,
     renewal_ms: int = 0,
 ) -> list[tuple[Step, int]]:
-    """The steps that are ``awaited``, with the time that this very incident needs for them.
+    """Return the deadlines in ``awaited``, adjusted for this incident.
 
-    What only people can mend waits for no plan. ``lag_ms`` is by how much later a recovery shows: where
-    telemetry comes late, or requests are turned away on purpose first. Who ``is_blind`` gives a plan its whole
-    time: one may be found as soon as he sees again. ``renewal_ms`` lets a plan that was held up be made anew
-    before its end counts against anybody.
+    A fault that needs an operator does not wait for a plan. ``lag_ms`` is the delay before a
+    recovery is visible, due to late telemetry or load shedding. With ``is_blind``, planning gets
+    its full timeout, because a plan may be found once telemetry returns. ``renewal_ms`` is extra
+    time to renew a plan that was held up, before its expiry counts as a failure.
     """
     found: list[tuple[Step, int]] = []
     for step, after_ms in awaited:
@@ -78,7 +78,7 @@ def suited(
         elif step is Step.PLAN and is_for_people:
             found.append((step, 0))
         elif step is Step.PLAN and not is_blind and _nobody_knew(incident):
-            # Nothing was done since.
+            # Nothing has changed since that attempt.
             found.append((step, after_ms // HOPELESS_SHARE))
         else:
             found.append((step, after_ms))
@@ -86,12 +86,12 @@ def suited(
 
 
 def _nobody_knew(incident: Incident) -> bool:
-    """Whether the attempt before this one has passed without any plan."""
+    """Check whether the previous attempt ended without any plan."""
     return len(incident.attempts) > 1 and not incident.attempts[-2].proposals
 
 
 def to_end_ms(incident: Incident, entered_ms: int) -> int:
-    """From ``entered_ms`` until nobody may carry the live plan out any more."""
+    """Return the time from ``entered_ms`` until the live plan can no longer be executed."""
     live = incident.attempt.live
     if live is None:
         return PAST_THE_END_MS

@@ -1,9 +1,8 @@
-"""Prediction: what is on its way to a limit, and does trouble heal by itself (pure).
+"""The prediction role, which forecasts resource exhaustion and self-recovery. No I/O.
 
-What will be used up, and when, is said by the runways of this agent's own window
-(``engine.senses.outlook``), the same that a recording's limits are watched with. A forecast is told
-to the council at once; it is a reason to act only when the limit is near enough that nobody could
-be called in time.
+Forecasts come from the agent's own window (``engine.senses.outlook``), by the same method that is
+used for recordings. A forecast is reported to the state machine at once. It justifies an action
+only if the limit is too near for an operator to respond in time.
 """
 
 import msgspec
@@ -34,32 +33,32 @@ from engine.vocabulary import (
 )
 
 HORIZON_MS = 600_000
-"""A limit that is reached sooner is acted on; a later one is for people, who have been warned."""
+"""The swarm acts on a limit that is reached within this time. Later ones only cause a warning."""
 FORESEEN_PERMILLE = 900
-"""How likely a forecast comes true: the precision that ``docs/detection.md`` measured."""
+"""The likelihood that a forecast comes true: the precision measured in ``docs/detection.md``."""
 NOW_MS = 4_500
 BEFORE_MS = 13_500
 LEAST_TIME_LEFT_MS = 1_000
 LONG_AGO_MS = 100_000
-"""A flood that lasts becomes usual; what was asked a minute ago is remembered."""
+"""Lookback for the earlier load, which is needed because a lasting overload becomes the baseline."""
 GROWN_TIMES = 1.2
 
 
 class Forecast(msgspec.Struct, frozen=True):
-    """A limit that will be crossed, if it goes on like this; in Unix milliseconds."""
+    """A limit that will be reached if the trend continues. Times are in Unix milliseconds."""
 
     signal: Signal
     began_ms: int
-    """Since when it has been on its way."""
+    """When the trend began."""
     crosses_at_ms: int
     earliest_ms: int
     latest_ms: int
     anomaly: Anomaly
-    """The same as something that is off its habit now."""
+    """The forecast expressed as a current anomaly."""
 
 
 def forecasts(window: SlidingWindow, now_ms: int) -> tuple[Forecast, ...]:
-    """The crossings to be expected, soonest first; empty while all is level."""
+    """Return the expected limit crossings, soonest first."""
     if window.is_stale(now_ms):
         return ()
     return tuple(map(_forecast, window.outlook.standing(now_ms / 1_000)))
@@ -82,11 +81,11 @@ def _forecast(foreseen: Foreseen) -> Forecast:
 def expects_recovery(
     window: SlidingWindow, manifest: Manifest, service: ServiceName, now_ms: int
 ) -> bool | None:
-    """Whether the trouble around ``service`` heals by itself; None when it cannot be told.
+    """Return whether ``service`` is recovering by itself, or None if that is unknown.
 
-    A process that is gone does not come back by itself. Else the share of failed or late calls
-    into the service over the last seconds is held against the seconds before. Where
-    nobody counts calls, whoever gives this agent no answer has not healed since others got none.
+    A process that is down does not recover. Otherwise the share of failed or slow calls in the last
+    seconds is compared with that in the seconds before. Without call metrics, a service that does
+    not respond to this agent is not recovering.
     """
     if window.is_stale(now_ms) or manifest.spec(service) is None:
         return None
@@ -106,7 +105,7 @@ def expects_recovery(
 
 
 def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
-    """Whether the action is needed, since it will not heal by itself, and still timely."""
+    """Assess whether the plan is needed, since the fault will not heal itself, and is not too late."""
     signal = Signal(plan.hypothesis.service, SignalKind.ERRORS)
     if plan.not_after_ms - now_ms < LEAST_TIME_LEFT_MS:
         return Judgement(Verdict.REJECT, 0, (Evidence(signal, -5_000),))
@@ -137,9 +136,10 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
 
 
 def _comes_at_another_time(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether the trouble began at another time than what the plan would end.
+    """Check whether the onset of the failure contradicts the plan's action.
 
-    What did well at first is not ended by going back, and what never did well by another run of the same.
+    A rollback does not help if the change worked at first. A restart does not help if the change
+    never worked.
     """
     for action in plan.actions:
         is_turned_back = isinstance(action, Adjust) and action.knob is Knob.SETTINGS
@@ -156,7 +156,7 @@ def _comes_at_another_time(plan: Plan, window: SlidingWindow, now_ms: int) -> bo
 
 
 def _of_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> Judgement:
-    """Whether this agent too foresees that ``service`` uses something up, and soon."""
+    """Assess whether this agent also forecasts that ``service`` will soon exhaust a resource."""
     near = [
         forecast
         for forecast in forecasts(window, now_ms)
@@ -169,7 +169,7 @@ def _of_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> Judgem
 
 
 def _grows(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether more is asked of ``service`` than a little while ago, or than is usual, and it is there."""
+    """Check whether ``service`` is up and has more load than recently or than its baseline."""
     if window.dead_for(service, now_ms)[0]:
         return False
     into = [it for (_, callee), it in window.links.items() if callee == service]
@@ -190,5 +190,5 @@ def _bad_share(series: LinkSeries, from_ms: int, to_ms: int) -> float | None:
     if counts.attempts < 3:
         return None
     bad = max(counts.failures, counts.late)
-    # One or two bad requests are what a healthy link has too.
+    # A healthy link also has one or two bad requests.
     return bad / counts.attempts if bad >= LEAST_BAD else 0.0

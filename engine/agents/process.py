@@ -1,4 +1,4 @@
-"""One agent's process: its key, its replica, its own telemetry, and the mind between them."""
+"""The process of one agent: its key, consensus replica, telemetry and planner."""
 
 import asyncio
 from collections import deque
@@ -68,25 +68,25 @@ from engine.vocabulary import (
 )
 
 THINK_EVERY_S = 0.25
-"""Between two looks at the window when the log is silent; a new entry wakes the mind at once."""
+"""Interval between planner steps while the ledger is idle. A new entry triggers a step at once."""
 REMIND_EVERY_S = 1.0
-"""Between two reminders to the actuator of an order that it has not reported on."""
+"""Interval for resending a request on which the actuator has not reported."""
 REPORT_EVERY_S = 1.0
 TELL_AGAIN_MS = 5_000
-"""Between two words on what has not changed: which formats this release knows, how users are served."""
+"""Interval for republishing unchanged status: supported ledger formats and probe results."""
 TRACE_EVERY_S = 0.2
 MAX_TRACE = 512
-"""Trace events waiting; the oldest are dropped and counted."""
+"""Maximum number of queued trace events. The oldest are dropped and counted."""
 MOST_ARCHIVES = 512
-"""Half a million entries, some 225 MB. The engine keeps all that there ever were."""
+"""Half a million entries, about 225 MB. The engine keeps the full history."""
 MAX_SAYING = 64
-"""Operations on their way into the log at once."""
+"""Maximum number of submissions that are waiting to be ordered."""
 
 log = structlog.get_logger()
 
 
 class Agent:
-    """The composition of one agent."""
+    """One agent, which connects its replica, telemetry, planner and storage."""
 
     def __init__(
         self,
@@ -98,7 +98,7 @@ class Agent:
         clock: Clock,
         generation: int = 0,
     ) -> None:
-        """Open the agent's own files and catch up with its own ledger."""
+        """Open the agent's files and replay its ledger."""
         genesis, rules, manifest = constitution_
         verifier = Ed25519Verifier()
         folder = paths.successor(agent, generation)
@@ -114,7 +114,7 @@ class Agent:
         self._another_fleet = asyncio.Event()
         self._saying: set[asyncio.Task[int]] = set()
         self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
-        # An agent that lost its ledger; at a founding there is no snapshot yet.
+        # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
         begin_from(
             paths.engine_ledger, self._store, read_charters(paths.charters, genesis, verifier)
         )
@@ -132,7 +132,7 @@ class Agent:
         self._mind = Mind(agent, signer, self._council, self._window, self._spoken)
         self._recorder = ObservationRecorder(agent, self._council)
         self._has_caught_up = False
-        """Whether it has fetched what was ordered before this process started."""
+        """Whether the agent has fetched the entries that were ordered before this process started."""
         self._runtime = ReplicaRuntime.open(
             agent=agent,
             genesis=genesis,
@@ -151,7 +151,7 @@ class Agent:
                 self._replay.epochs.kept(),
             ),
             on_execute=self._stored,
-            # A successor's vote log was begun before its key: without it that key is void.
+            # A successor's vote log is created before its key. Without the log, the key is invalid.
             may_begin=False if generation else None,
         )
         self._submitter = Submitter(
@@ -179,7 +179,7 @@ class Agent:
         self._n = genesis.n
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Run the agent until cancelled."""
         try:
             async with asyncio.TaskGroup() as tasks:
                 for name, work in {
@@ -200,10 +200,10 @@ class Agent:
             self._spoken.close()
             self._store.close()
 
-    # --- the log --------------------------------------------------------------------------------
+    # --- Ledger -----------------------------------------------------------------------------------
 
     def _executed(self, entry: Entry) -> Collection[AgentId]:
-        """Fold the next entry; it is committed, though it may reach the disk a moment later."""
+        """Apply the next entry, which is committed but may not be on disk yet."""
         epoch, fleet = self._council.genesis.epoch, self._council.manifest
         happenings = self._replay.apply(entry)
         self._recorder.record_entry(
@@ -220,11 +220,11 @@ class Agent:
         return self._council.proven
 
     def _stored(self, _entry: Entry) -> None:
-        """Keep what was proved meanwhile: the ledger has caught up with the fold."""
+        """Store any snapshot that was certified meanwhile, now that the ledger is on disk."""
         self._snapshots.settle()
 
     def _enter_epoch(self, constitution: Genesis) -> None:
-        """Speak in a new epoch."""
+        """Switch to a new epoch."""
         self._submitter.speak_in(constitution)
         self._runtime.hear_from(constitution.author_keys())
         self._accusations.begin_epoch()
@@ -233,13 +233,13 @@ class Agent:
 
     @property
     def _in_office(self) -> bool:
-        """Whether this process still has the key of its place; if not, nobody hears it."""
+        """Whether this process has the agent's current key. If not, its messages are ignored."""
         return self._keys[self._id] == self._public_key
 
     def _accuse(self, evidence: Evidence) -> None:
-        """Put proof against another agent before the council, so that all convict at one place."""
+        """Queue proof against another agent, so that all agents quarantine it at the same entry."""
         if not evidence.is_orderable:
-            # It must not take the place of a shorter proof that may still come.
+            # Drop it, so that it does not displace a shorter proof that may still arrive.
             log.warning("evidence_too_long", culprit=evidence.culprit, kind=evidence.kind)
             return
         self._accusations.bring(
@@ -248,7 +248,7 @@ class Agent:
         self._awake.set()
 
     def _say_accusations(self) -> None:
-        """Say what proof there is until it is ordered, however much else there is to say."""
+        """Submit the pending proofs of misbehaviour, retrying until they are ordered."""
         for charge in self._accusations.due():
             task = self._say([charge])
             if task is not None:
@@ -263,10 +263,10 @@ class Agent:
             self._trace_dropped += 1
         self._trace.append(event)
 
-    # --- senses and mind ------------------------------------------------------------------------
+    # --- Telemetry and planning -------------------------------------------------------------------
 
     async def _sense(self) -> None:
-        """Collect this agent's own telemetry; of another fleet, as soon as that counts."""
+        """Collect this agent's telemetry, and restart the collection when the fleet changes."""
         await self._places.listen(self._bus)
         while True:
             await until(self._another_fleet, self._collect())
@@ -275,22 +275,22 @@ class Agent:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
 
     def _watch_anew(self) -> None:
-        """Forget what was seen under another time, and ask every source as if for the first time."""
+        """Discard the telemetry after a wall-clock jump and restart all sources."""
         self._window.begin_anew(self._new_window())
         self._another_fleet.set()
 
     def _new_window(self) -> SlidingWindow:
-        """A window that has seen nothing yet."""
+        """Return an empty window."""
         window = window_of(self._council.manifest, awaits_all=self._settings is None)
         if self._settings is not None:
             window.alerts_last_ms = self._settings.alerts.last_ms
         return window
 
     async def _collect(self) -> None:
-        """Collect at this agent's own phase of the period, until cancelled."""
+        """Collect telemetry at this agent's offset within the polling period, until cancelled."""
         settings = self._settings
         if settings is not None:
-            # Doors need much that an agent of the demo does without, and a killed one is awaited.
+            # Import lazily: demo agents do not need the ingest endpoints and must restart quickly.
             from engine.live_telemetry import Sources
 
             await Sources(
@@ -316,7 +316,7 @@ class Agent:
         await collector.run()
 
     def _see_here(self, seen: Observation) -> None:
-        """Take in what this agent sees on its own machine."""
+        """Add an observation from this agent's own machine to the window."""
         place = amendments_of(self._council.genesis).places.get(self._id, "")
         self._window.add(without_moved(seen, self._council.manifest, place))
 
@@ -349,7 +349,7 @@ class Agent:
         return Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)
 
     def _sum_up(self) -> None:
-        """Say, now and then, what the log has led to: so a quorum proves where others may begin."""
+        """Submit a state digest when one is due, so that a quorum can certify a snapshot."""
         summed = self._snapshots.due(self._id)
         if summed is not None and self._say([summed]) is not None:
             self._snapshots.said(summed)
@@ -363,10 +363,10 @@ class Agent:
         task.add_done_callback(self._saying.discard)
         return task
 
-    # --- towards actuator and screens -----------------------------------------------------------
+    # --- Output to the actuator and the UI --------------------------------------------------------
 
     async def _remind_actuator(self) -> None:
-        """Bring complete certificates to the actuator until it has reported on them."""
+        """Send complete certificates to the actuator until it has reported on them."""
         while True:
             for incident in self._council.open_incidents:
                 attempt = incident.attempt
@@ -390,7 +390,7 @@ class Agent:
     async def _report(self) -> None:
         told_ms = 0
         told: tuple[Tried, ...] = ()
-        # Once replaced, it would speak for its successor, whose place is called the same.
+        # Stop once replaced, because the successor publishes under the same agent name.
         while self._in_office:
             now_ms = self._clock.unix_ms()
             age_ms = self._window.links_age_ms(now_ms)
@@ -440,15 +440,15 @@ async def run_agent(
     generation: int = 0,
     servers: Sequence[str] = (),
 ) -> None:
-    """Be ``agent`` of the run at ``paths`` until cancelled.
+    """Run ``agent`` with the data directory ``paths`` until cancelled.
 
-    ``wrap`` puts something between the agent and its bus: a recorder, a fault. A successor, of
-    which ``generation`` says the how manieth it is, waits until its key is ordered in. The bus is
-    the engine's own, or at ``servers``.
+    ``wrap`` can insert a recorder or a fault between the agent and its bus. A non-zero
+    ``generation`` is the number of a successor, which waits until its key takes effect. The agent
+    uses the bus at ``servers``, or the engine's own bus if none are given.
 
     Raises:
-        Malformed: a file of the run is wrong, or not what genesis pins.
-        KeyFileError: this agent's key cannot be used.
+        Malformed: A file in the data directory is invalid or does not match the genesis.
+        KeyFileError: This agent's key cannot be used.
     """
     log_to_stderr(agent)
     if generation:
@@ -457,7 +457,7 @@ async def run_agent(
     paths.make_private(folder)
     if paths.apart is not None:
         paths.make_private(paths.secrets)
-        # Where a service replaces processes, whoever was here before may not be quite gone.
+        # If a service manager replaces this process, the previous one may still be running.
         await stay_alone(folder, agent, wait_s(paths))
     await Room(folder).appears()
     signer = Ed25519Signer.load_or_create(folder / "key")

@@ -1,7 +1,8 @@
-"""Servers that ended by themselves, and well: is one of them missed (pure).
+"""Checks whether a server that exited cleanly by itself is still needed. No I/O.
 
-A database that is sent SIGTERM ends with 0, as a job does. Somebody may have wanted that, so it is no trouble by
-itself. Once it, or whoever needs it, does not serve any more, it is a service that is gone like any other.
+A database that receives SIGTERM exits with 0, just like a job. That may be intended, so it is not a
+fault by itself. Once its checks or those of its callers fail, it counts as down like any other
+service.
 """
 
 from engine.agents.own_questions import is_kept
@@ -15,29 +16,29 @@ __all__ = ["has_quit", "has_quit_unmissed", "is_missed", "logs_errors_without", 
 SPAN_MS = 6_000
 LEAST_FAILURES = 3
 LEAST_SHARE = 0.1
-"""Some requests always fail somewhere."""
+"""A small share of requests always fails."""
 LOGGED_MS = 60_000
 """The period in which a caller must log ``LEAST_FAILURES`` errors."""
 SHUTDOWN_MS = 15_000
 """Callers may fail this long before the recorded exit of a service, while it shuts down."""
 LAST_ERRORS_MS = 3_000
-"""Errors this soon after a stop are from connections that were open: a caller may well work without the service."""
+"""Errors this soon after a stop come from open connections. The caller may work without the service."""
 RECENT_STOP_MS = 600_000
 
 
 def has_quit(window: SlidingWindow, service: str) -> bool:
-    """Whether ``service`` ended by itself and well, though it was to stay."""
+    """Check whether ``service`` exited cleanly by itself although it should keep running."""
     view = window.life(service)
     return view is not None and view.life.state is State.QUIT
 
 
 def has_quit_unmissed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether it has, and nobody misses it."""
+    """Check whether ``service`` exited cleanly and nothing fails because of it."""
     return has_quit(window, service) and not is_missed(window, service, now_ms)
 
 
 def is_missed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether ``service``, or somebody who may need it, does not serve, as far as this agent sees."""
+    """Check whether this agent sees ``service`` or one of its possible callers failing."""
     everybody = () if window.manifest.call else (it.name for it in window.manifest.service)
     needing = {service, *window.manifest.callers_of(service), *everybody}
     if any(logs_errors_without(window, it, service, now_ms) for it in needing):
@@ -52,7 +53,7 @@ def is_missed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
 def logs_errors_without(
     window: SlidingWindow, caller: ServiceName, service: ServiceName, now_ms: int
 ) -> bool:
-    """Check whether ``caller`` keeps logging errors that it did not log before somebody stopped ``service``."""
+    """Check whether ``caller`` keeps logging errors that began when ``service`` was stopped."""
     view = window.life(service)
     if caller == service or view is None or view.life.state is not State.STOPPED:
         return False
@@ -70,9 +71,9 @@ def logs_errors_without(
 def misses_stopped(
     window: SlidingWindow, caller: ServiceName, now_ms: int, *, recently: bool = False
 ) -> bool:
-    """Check whether ``caller`` logs errors for want of a dependency that has been stopped for too long.
+    """Check whether ``caller`` logs errors because a dependency has been stopped for too long.
 
-    With ``recently``, only a stop counts from before which the window may still have log lines.
+    With ``recently``, a stop counts only if the window may still have log lines from before it.
     """
     return any(
         (view := window.life(it.callee)) is not None

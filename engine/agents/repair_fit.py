@@ -1,7 +1,7 @@
-"""Which repair fits which kind of fault (pure).
+"""The mapping from actions to the kinds of fault that they fix. No I/O.
 
-A restart mends what is wrong with one run and nothing else; whatever was changed is changed back; what is
-used up is enlarged; whoever keeps others waiting is ended; a way that is blocked is gone around.
+A restart fixes only faults within one process. A bad change is reverted, an exhausted resource is
+enlarged, a blocking session is ended, and a broken route is bypassed.
 """
 
 from collections.abc import Mapping
@@ -13,7 +13,7 @@ from engine.vocabulary import FaultKind, Repair
 _OF_RUNS = frozenset(
     {
         *(FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, FaultKind.SLOW, FaultKind.LEAK),
-        # Open files and memory are given back when a run ends.
+        # A restart releases open files and memory.
         FaultKind.USED_UP,
     }
 )
@@ -35,9 +35,9 @@ FITTING: Mapping[str, frozenset[FaultKind]] = MappingProxyType(
         "instance": _OF_ONE_RUN,
     }
 )
-"""By the repair's name in the catalogue."""
+"""The kinds of fault that each action fixes, by the action's name in the catalogue."""
 
 
 def fits(action: Repair, kind: FaultKind) -> bool:
-    """Whether ``action`` is a remedy for a fault of this kind."""
+    """Check whether ``action`` is a remedy for a fault of this kind."""
     return kind in FITTING.get(tag_of(action), ())

@@ -1,14 +1,14 @@
-"""Resolution: which action mends it, and are an action's preconditions true (pure).
+"""The resolution role, which chooses a fix and checks the preconditions of plans. No I/O.
 
-The remedies are few and typed: what is gone or hangs is restarted, a bad release is rolled back
-to the one that ran before it, failures without a known reason are rolled back where a release
-changed of late and restarted otherwise. The last good configuration goes live again, a session that
-others wait for is ended, a full cache gets more room, and of too many requests some are turned away.
-Whoever does not get through to a service that is well takes the other way to it. More customers get more
-runs, and of several runs the one that does not answer is left out.
-Which run, value or session is meant, and what was there before, come from the orchestrator's status in
-this agent's own window: never from a log, a label or another agent's words. What has been tried in this
-incident is not tried again, and nothing is mended for being late while the whole machine is.
+There are only a few, typed remedies. A crashed or hung service is restarted, and a bad release is
+rolled back. Unexplained failures lead to a rollback after a recent release, and otherwise to a
+restart. Bad settings are reverted, a blocking session is ended, a full cache is enlarged, and an
+overload is shed. A caller that cannot reach a healthy service switches to the alternate route. More
+traffic gets more replicas, and an unresponsive replica is taken out of rotation.
+
+The targeted process instance, value or session and its previous state come only from the
+orchestrator's status in this agent's window, never from a log, a label or another agent. An action
+is not repeated within an incident. Latency is not acted on while the whole machine is overloaded.
 """
 
 from collections.abc import Sequence
@@ -47,19 +47,19 @@ from engine.vocabulary import (
 )
 
 SHED_S = 10
-"""So long some are turned away: a service that nobody floods has caught up by then."""
+"""Duration of load shedding, which is enough for a service to catch up."""
 SCALED_S = 20
-"""So long a further run stays at least; then it goes once the others can do without it."""
+"""Minimum lifetime of an added replica. After that it is removed once it is not needed."""
 COUNTED_MS, OWN_TIMES = 11_000, 10
-"""Two readings of what a service counts itself; one failure in so many requests says that it fails by itself."""
+"""The span of two scrapes of a service's own metrics, and the number of requests per failure below which the service itself counts as failing."""
 BEGINS_MS = 3_000
-"""A release that lives no longer than this has never worked."""
+"""A release that crashes within this time has never worked."""
 LEAST_PERMILLE = 100
-"""A hypothesis less probable than this is no reason to change anything."""
+"""A less probable hypothesis does not justify any action."""
 RESTART = "restart-service"
 ROLL_BACK = "roll-back"
 UNWELL = frozenset({FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, FaultKind.SLOW})
-"""Kinds of fault for which a service is started anew, and which show in how it answers."""
+"""Kinds of fault that lead to a restart and show in the service's responses."""
 OF_ITSELF = frozenset(
     {
         SignalKind.ERRORS,
@@ -70,9 +70,9 @@ OF_ITSELF = frozenset(
         SignalKind.ALERT,
     }
 )
-"""What tells how a service does its work. What it writes and uses changes with what happens to others, too."""
+"""Signals that show a service's own health. Its logs and resource use also change when other services fail."""
 TIMED = frozenset({FaultKind.HANG, FaultKind.SLOW, FaultKind.ERRORS})
-"""What a service that is only late may look like; for the others something speaks that no clock measures."""
+"""Kinds of fault that mere slowness can mimic. The others have evidence that does not depend on timing."""
 
 
 def plan(
@@ -84,11 +84,11 @@ def plan(
     tried: frozenset[tuple[ServiceName, str]],
     catalogue: Catalogue = NEWEST,
 ) -> Plan | None:
-    """The remedy of the most probable hypothesis that still has one untried; None without any.
+    """Return a plan for the most probable hypothesis that has an untried remedy, or None.
 
-    ``tried`` holds (service, action tag) of this incident's earlier attempts, and ``catalogue`` the
-    repairs that there may be. None too while the window is stale: then no run that an action could
-    name is known to be the current one. And None while the run that it would end is left in peace.
+    ``tried`` holds the (service, action tag) pairs of earlier attempts, and ``catalogue`` the
+    permitted actions. Return None while the window is stale, because the current process instance
+    is then unknown. Also return None while actions on the target are suppressed.
     """
     if window.is_stale(now_ms):
         return None
@@ -111,17 +111,17 @@ def plan(
             if action_catalogue.objection_to(proposed, manifest, catalogue):
                 continue
             if why_not_now(window, action, now_ms):
-                return None  # Nor is anybody else restarted in its place.
+                return None  # Do not restart another service instead.
             if not _is_only_late(proposed, window, manifest, now_ms):
                 return proposed
     return None
 
 
 def is_seen_unwell(hypothesis: Hypothesis, window: SlidingWindow) -> bool:
-    """Whether anything shows that the service itself does not do its work.
+    """Check whether the evidence shows that the suspected service itself is failing.
 
-    On a fleet of one's own users may be all who tell of trouble. Then whoever merely writes more into its log
-    meanwhile, or uses less of a processor, is not started anew for that.
+    On a user's fleet, user impact may be the only symptom. A service is not restarted merely
+    because it logs more or uses less CPU at that time.
     """
     if window.awaits_all or hypothesis.kind not in UNWELL:
         return True
@@ -130,10 +130,10 @@ def is_seen_unwell(hypothesis: Hypothesis, window: SlidingWindow) -> bool:
 
 
 def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
-    """Whether every precondition holds in this agent's own view of the fleet.
+    """Assess whether all preconditions of a plan hold in this agent's view of the fleet.
 
-    Rejects what the catalogue refuses, a run that is not the current one, a release that never
-    ran, and a claim about life or death that the status contradicts.
+    A plan is rejected if the catalogue forbids it, if it targets an outdated process instance or a
+    release that never ran, or if the status contradicts its claim that a service is up or down.
     """
     if action_catalogue.objection_to(plan, manifest):
         return refusal(plan)
@@ -173,7 +173,7 @@ def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -
 
 
 def _is_only_late(plan: Plan, window: SlidingWindow, manifest: Manifest, now_ms: int) -> bool:
-    """Whether nothing speaks for a plan but what takes long while nobody has enough of a processor."""
+    """Check whether a plan's only evidence is latency while the machine is short of CPU."""
     return (
         plan.hypothesis.kind in TIMED
         and window.own_time.is_short(now_ms)
@@ -188,7 +188,7 @@ def _remedies(
     manifest: Manifest,
     now_ms: int,
 ) -> list[Repair]:
-    """What may mend it, best first."""
+    """Return the possible fixes for a hypothesis, best first."""
     if status.generation is None:
         return []
     service = hypothesis.service
@@ -203,11 +203,12 @@ def _remedies(
         case FaultKind.BAD_DEPLOY:
             return back
         case FaultKind.LEAK:
-            # A restart gives back what has leaked, and the leak goes on.
+            # A restart frees the leaked resource but does not stop the leak, so try a rollback
+            # first.
             return [*back, restart]
         case FaultKind.ERRORS | FaultKind.SLOW:
             if inside_of(window, service, now_ms).is_cut_off:
-                return other_ways(window, service, now_ms)  # Neither end has anything wrong.
+                return other_ways(window, service, now_ms)  # Both ends of the link are healthy.
             return [*back, restart] if changed else [restart]
         case FaultKind.BAD_SETTINGS:
             return _turned(status, Knob.SETTINGS)
@@ -217,7 +218,7 @@ def _remedies(
             return [EndSession(service, it.session, it.started_ms) for it in longest[:1]]
         case FaultKind.USED_UP:
             of_run: list[Repair] = [*back, restart] if changed else [restart]
-            # Only the demonstration shop has hands that empty a cache, and tells who holds all of a database.
+            # Only the demo shop can flush a cache and report which sessions exhaust a database.
             is_told = window.awaits_all and _is_store(service, manifest)
             return _of_full(status, [] if is_told else of_run, may_empty=window.awaits_all)
         case FaultKind.OVERLOADED:
@@ -226,12 +227,12 @@ def _remedies(
                 *_turned(status, Knob.ADMITTED, lapses_s=SHED_S),
                 *_turned(status, Knob.RETRIES),
             ]
-            # Who is asked the same again and again does not need more runs, but fewer requests.
+            # A retry storm calls for fewer requests rather than more replicas.
             return [*less, *more] if asked_again(window, service) else [*more, *less]
         case FaultKind.UNREACHABLE:
             return other_ways(window, service, now_ms)
         case _:
-            # Nothing that there are hands for helps; a restart may make it worse.
+            # No supported action helps, and a restart may make things worse.
             return []
 
 
@@ -241,19 +242,19 @@ def _is_store(service: ServiceName, manifest: Manifest) -> bool:
 
 
 def _of_full(status: ServiceStatus, of_run: list[Repair], *, may_empty: bool) -> list[Repair]:
-    """What makes room in a service; ``of_run`` where a run of it has used up what is its own."""
+    """Return the fixes for an exhausted resource, or ``of_run`` if the process itself holds it."""
     holders = [it for it in status.blockers if not it.waiting]
     if holders:
         return [EndSession(status.name, it.session, it.started_ms) for it in holders[:1]]
     if status.generation is None or not any(it.is_full for it in status.dials):
-        return of_run  # Its log is heard before: what people alone can free is theirs.
+        return of_run  # The log is checked earlier, and a resource that only an operator can free is escalated.
     larger = _turned(status, Knob.CACHE_MB)
-    # Emptied, it fills again, and all that was in it is asked for at once.
+    # Flush last: the cache would fill again, and all its entries would be requested at once.
     return [*larger, FlushCache(status.name, status.generation)] if may_empty else larger
 
 
 def _turned(status: ServiceStatus, knob: Knob, lapses_s: int = 0) -> list[Repair]:
-    """Something of a service turned to the best of the values that it may have, where there is one."""
+    """Return actions that set a runtime parameter to its best allowed value, if it has one."""
     return [
         Adjust(status.name, knob, dial.now, dial.may_be[0], dial.about, lapses_s)
         for dial in status.dials
@@ -262,7 +263,7 @@ def _turned(status: ServiceStatus, knob: Knob, lapses_s: int = 0) -> list[Repair
 
 
 def _roll_back(status: ServiceStatus, manifest: Manifest) -> list[Repair]:
-    """The way back to the release that was live before, where there is one."""
+    """Return a rollback to the previous release, if there is one."""
     spec, earlier = manifest.spec(status.name), _earlier(status)
     if status.generation is None or spec is None or spec.kind != "http" or not earlier:
         return []
@@ -270,17 +271,17 @@ def _roll_back(status: ServiceStatus, manifest: Manifest) -> list[Repair]:
 
 
 def _earlier(status: ServiceStatus) -> list[str]:
-    """Releases that ran before the live one ever did, the last one last.
+    """Return the releases that ran before the live one first did, oldest first.
 
-    After a roll-back the release that was left is the newest change but one: to go "back" to it
-    would be to deploy again what has just been found bad.
+    After a rollback, the second-newest change is the bad release. Rolling "back" to it would deploy
+    it again, so it is left out.
     """
     ran = [change.release for change in status.changes]
     return ran[: ran.index(ran[-1])] if ran else []
 
 
 def is_outdated(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether what ``plan`` would act on is not there any more as it names it, by the orchestrator's word of now."""
+    """Check whether the current status shows that the target of ``plan`` has changed or gone."""
     return any(
         status is not None
         and window.knows_status(action.service, now_ms)
@@ -306,7 +307,7 @@ def _is_current(action: Repair, status: ServiceStatus) -> bool:
 
 
 def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether the status tells of another inside than the plan is made for."""
+    """Check whether the service's internal state contradicts the plan."""
     service = plan.hypothesis.service
     inside, status = inside_of(window, service, now_ms), window.status(service)
     turned = [it for it in plan.actions if isinstance(it, Adjust)]
@@ -315,11 +316,11 @@ def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
         served = window.served(service, now_ms - COUNTED_MS)
         fails = served is not None and OWN_TIMES * served[1] > served[0]
         if inside.waiting or inside.is_full or fails:
-            return True  # It is reached, and has its own trouble.
+            return True  # The service is reachable and has a fault of its own.
         return any(it.knob is Knob.ROUTE and it.about not in ill for it in turned)
     match plan.hypothesis.kind:
         case FaultKind.CRASH:
-            # What ends as soon as it has begun does so again.
+            # A release that crashes at startup would crash again after a restart.
             lived_ms = _lived_ms(window, service, now_ms)
             only_starts = all(isinstance(it, RestartService) for it in plan.actions)
             can_go_back = status is not None and bool(_earlier(status))
@@ -337,7 +338,7 @@ def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
         case FaultKind.BAD_SETTINGS:
             return inside.settings_ms is None
         case FaultKind.ERRORS | FaultKind.SLOW:
-            # Started anew it would be the same again, while there is something to go back to.
+            # A restart would not help if there is a recent change to revert.
             is_new = (
                 changed_ms(window, service, now_ms) is not None or inside.settings_ms is not None
             )
@@ -352,31 +353,34 @@ def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
 
 
 def _lived_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
-    """How long the newest release of a service that is gone has lived; None where it lives, or is an old one."""
+    """Return how long a recent release ran before the service went down.
+
+    Return None if the service is up or has no recent release.
+    """
     gone, for_ms = window.dead_for(service, now_ms)
     released_ms = changed_ms(window, service, now_ms)
     return now_ms - for_ms - released_ms if gone and released_ms is not None else None
 
 
 def _contradicts_life(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether status and health say the opposite of what the hypothesis claims."""
+    """Check whether the status and health checks contradict the hypothesis."""
     gone = window.dead_for(hypothesis.service, now_ms)[0] >= 1
     answers = window.answers(hypothesis.service, now_ms - 3_500, now_ms)
     well = len(answers) >= 2 and all(answer is HealthAnswer.WELL for answer in answers)
     if not window.awaits_all:
-        # Few answers come there, and each was worth waiting for.
+        # A user's fleet is probed rarely, so a single success is enough.
         well = bool(answers) and window.is_answered_well(hypothesis.service, now_ms - 3_500)
     if hypothesis.kind is FaultKind.HANG and window.is_halted(hypothesis.service, now_ms):
-        return gone  # The kernel takes connections for it all the same.
+        return gone  # The kernel still accepts connections for a suspended process.
     status = window.status(hypothesis.service)
     is_partial = has_failing_replica(window, hypothesis.service, now_ms) or (
         status is not None and bool(runs_to_spare(status))
     )
     if hypothesis.kind is FaultKind.HANG and is_partial:
-        return gone  # The one that answers us is not the one that is meant.
+        return gone  # The replica that responds to this agent is not the one that hangs.
     match hypothesis.kind:
         case FaultKind.CRASH:
-            # Alive by status and yet refusing connections is a crash too: half started.
+            # A process that is up but refuses connections is half started, which counts as a crash.
             return not gone and (well or not answers)
         case FaultKind.HANG:
             return gone or well or works_on(window, hypothesis.service, now_ms)

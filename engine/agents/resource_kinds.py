@@ -1,4 +1,4 @@
-"""Metrics of what a service uses, in the few words that the council has for signals (pure)."""
+"""The mapping from resource metrics to the state machine's signal kinds. No I/O."""
 
 import re
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ _WORDS = {
 
 
 def resource_kind(metric: str) -> SignalKind:
-    """What a metric is about, by its name; where that says nothing, how much is done."""
+    """Return the signal kind that a metric's name suggests, or traffic by default."""
     bounded = metric.removesuffix(USED_SHARE)
     if bounded in tuple(SignalKind):
         return SignalKind(bounded)
@@ -31,10 +31,10 @@ def resource_kind(metric: str) -> SignalKind:
 
 
 def known_evidence(evidence: Sequence[Evidence], fold: int) -> tuple[Evidence, ...]:
-    """What a cluster of this format understands: the first knew fewer kinds of signals."""
+    """Return the evidence that ledger format ``fold`` supports. Format 1 has fewer signal kinds."""
     return tuple(it for it in evidence if fold > 1 or not is_later(it))
 
 
 def known_hypotheses(hypotheses: Sequence[Hypothesis], fold: int) -> tuple[Hypothesis, ...]:
-    """The same hypotheses, each with the evidence that is understood there."""
+    """Return ``hypotheses`` with only the evidence that ledger format ``fold`` supports."""
     return tuple(replace(it, evidence=known_evidence(it.evidence, fold)) for it in hypotheses)

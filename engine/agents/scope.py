@@ -1,9 +1,9 @@
-"""Scope of an open incident: whose trouble it is, so that several can be open at once (pure).
+"""The scope of an open incident, which allows several incidents to be open at once. No I/O.
 
-An incident is about its causes: what its newest plan acts on, else what its newest diagnosis suspects.
-Whatever calls these, directly or through others, suffers with them: such symptoms join it. Before
-anybody has named a cause it may be anything that is connected by calls with what was seen first.
-Everything else that breaks meanwhile is another incident, and so is what breaks later (``belonging``).
+An incident's causes are the targets of its latest plan, or else the suspect of its latest
+diagnosis. Symptoms in their direct and indirect callers belong to the incident. Until a cause is
+named, any service that is connected by calls to the first symptoms may be the cause. A failure
+outside the scope is a separate incident, and so is one that begins later (``belonging``).
 """
 
 from collections.abc import Iterable
@@ -17,31 +17,28 @@ from engine.council.state import WITH_PEOPLE
 from engine.vocabulary import Anomaly, ServiceName, SignalKind
 
 _STARVED = frozenset({SignalKind.TRAFFIC, SignalKind.LATENCY})
-"""What a service that suffers itself does to those that it calls: it asks them late, or not at all."""
+"""The effects of a degraded service on its dependencies: it calls them late or not at all."""
 
 
 class Scope(NamedTuple):
-    """One incident's part of the fleet."""
+    """The part of the fleet that belongs to one incident."""
 
     causes: frozenset[ServiceName]
-    """Empty while nobody has named one."""
+    """The suspected root causes. Empty until one has been named."""
     suspects: frozenset[ServiceName]
-    """Who may be the cause."""
+    """The services that may be the cause."""
     shows_at: frozenset[ServiceName]
-    """Where its trouble shows."""
+    """The services in which the incident's symptoms may appear."""
 
     def explains(self, anomaly: Anomaly) -> bool:
-        """Whether an anomaly is one more symptom of this incident."""
+        """Check whether an anomaly is a symptom of this incident."""
         signal = anomaly.signal
         starved = signal.caller in self.shows_at and signal.kind in _STARVED
         return signal.service in self.shows_at or starved
 
 
 def scope_of(incident: Incident, manifest: Manifest, joined: Iterable[ServiceName] = ()) -> Scope:
-    """The part of the fleet that ``incident`` is about, by what the council knows of it.
-
-    It also stands for the services that have ``joined`` it.
-    """
+    """Return the scope of ``incident``, including the services that have ``joined`` it."""
     own = _own_scope(incident, manifest)
     return own._replace(shows_at=own.shows_at | _reached_from(joined, manifest))
 
@@ -51,21 +48,22 @@ def _own_scope(incident: Incident, manifest: Manifest) -> Scope:
     if causes:
         return Scope(causes, suspects | causes, _reached_from(causes, manifest))
     if incident.status in WITH_PEOPLE:
-        # They have what they were told of; what breaks now is news to them.
+        # Operators know only the reported symptoms, so a new failure needs its own incident.
         return Scope(causes, suspects, _reached_from(seen_first(incident, manifest), manifest))
     return Scope(causes, suspects, suspects)
 
 
 def others(incident: Incident, waiting: Iterable[Incident], manifest: Manifest) -> list[Scope]:
-    """What the other incidents of those ``waiting`` are about, where somebody has named a cause."""
+    """Return the scopes of the other incidents in ``waiting`` that have a named cause."""
     apart = (other for other in waiting if other.key != incident.key)
     return [scope_of(other, manifest) for other in apart if causes_of(other)]
 
 
 def shown_elsewhere(incident: Incident, council: Council) -> frozenset[ServiceName]:
-    """Where the trouble of the other open incidents shows, so that it does not speak against ``incident``.
+    """Return the services affected by other open incidents, which ``incident`` should ignore.
 
-    Of those whose cause nobody has named, that is where they began, unless this one began there, too.
+    For an incident without a named cause, these are the services where it began, unless
+    ``incident`` also began there.
     """
     manifest, waiting = council.manifest, council.open_incidents
     named = (scope.shows_at for scope in others(incident, waiting, manifest))
@@ -102,9 +100,9 @@ def split_off(incident: Incident, council: Council) -> frozenset[ServiceName]:
 def suspects(
     incident: Incident, waiting: Iterable[Incident], manifest: Manifest
 ) -> frozenset[ServiceName]:
-    """Who may be the cause of ``incident``: whoever another one is about is not.
+    """Return the services that may be the cause of ``incident``, except other incidents' causes.
 
-    Of a service that is down it is that service, or what it calls: nobody ends by being called.
+    If the subject is down, only it and its dependencies are suspects, because a caller cannot bring it down.
     """
     elsewhere = frozenset[ServiceName]().union(
         *(scope.causes for scope in others(incident, waiting, manifest))
@@ -118,7 +116,7 @@ def suspects(
 
 
 def _is_down(service: ServiceName, incident: Incident, manifest: Manifest) -> bool:
-    """Whether ``incident`` began with a service that is gone or does not answer."""
+    """Check whether ``incident`` began with ``service`` being down or unresponsive."""
     signals = (it.signal for it in incident.anomalies)
     return manifest.spec(service) is not None and any(
         it.service == service and it.kind is SignalKind.LIVENESS for it in signals
@@ -126,14 +124,14 @@ def _is_down(service: ServiceName, incident: Incident, manifest: Manifest) -> bo
 
 
 def joined_subjects(incident: Incident, council: Council) -> tuple[str, ...]:
-    """What else ``incident`` stands for, as f+1 agents say, since too many others were open."""
+    """Return the subjects that f+1 agents merged into ``incident`` because too many were open."""
     case = council.cases.get(incident.key)
     joined = case.joined.items() if case is not None else ()
     return tuple(subject for subject, voices in joined if council.says_enough(voices))
 
 
 def joined_services(incident: Incident, council: Council) -> frozenset[ServiceName]:
-    """The services of these subjects: of a promise, whoever answers users."""
+    """Return the services of the subjects merged into ``incident``; for an SLO, the entry services."""
     manifest = council.manifest
     found = set[ServiceName]()
     for subject in joined_subjects(incident, council):
@@ -146,7 +144,7 @@ def joined_services(incident: Incident, council: Council) -> frozenset[ServiceNa
 
 
 def causes_of(incident: Incident) -> frozenset[ServiceName]:
-    """What the newest plan acts on, else what the newest diagnosis suspects most."""
+    """Return the targets of the latest plan, or else the top suspect of the latest diagnosis."""
     for attempt in reversed(incident.attempts):
         if attempt.live is not None:
             return frozenset(action.service for action in attempt.live.plan.actions)
@@ -157,7 +155,7 @@ def causes_of(incident: Incident) -> frozenset[ServiceName]:
 
 
 def seen_first(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]:
-    """The services that the incident began with."""
+    """Return the services in which the incident was first detected."""
     loud = {
         anomaly.signal.service
         for anomaly in incident.anomalies
@@ -169,7 +167,10 @@ def seen_first(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]
 
 
 def _connected(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]:
-    """What was seen first, all that call it, and all that these call; everybody, where no call is known."""
+    """Return the initial services, their callers, and everything that those call.
+
+    Return all services if no calls are known.
+    """
     everybody = frozenset(spec.name for spec in manifest.service)
     if not manifest.call:
         return everybody
@@ -179,7 +180,7 @@ def _connected(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]
 
 
 def _reached_from(services: Iterable[ServiceName], manifest: Manifest) -> frozenset[ServiceName]:
-    """``services`` and all that call them, directly or through others."""
+    """Return ``services`` and all their direct and indirect callers."""
     reached_by = graph_of(manifest).reached_by
     return frozenset(
         ServiceName(name) for service in services for name in reached_by.get(service, ())

@@ -1,8 +1,9 @@
-"""What shows an agent that something is wrong, and when it shows the contrary (pure).
+"""The sources that showed an incident to an agent, and whether they have recovered. No I/O.
 
-An agent that has just started has seen nothing ill, and would call that well. So what opened an incident stands in
-the log (``engine.council.sources``), and whoever says that it is over has heard good of each of these since.
-Where all telemetry is awaited, as in a rehearsal, silence is no good news anyway, and nothing is named.
+An agent that has just started has seen no failure and could mistake that for recovery. The sources
+that opened an incident are therefore recorded in the ledger (``engine.council.sources``). An agent
+reports recovery only after a good result from each of them. Where all telemetry is expected, as in
+the demo, missing data never counts as healthy, so no sources are cited.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,11 +19,11 @@ from engine.telemetry.sliding_window import USERS, SlidingWindow, unanswered, un
 from engine.vocabulary import MAX_ITEMS, AgentId, Anomaly, Signal, SignalKind, Source, SourceKind
 
 DIGEST_BYTES = 8
-"""Enough to tell the alerts about one service apart."""
+"""Enough to distinguish the alerts of one service."""
 
 
 def sources_of(window: SlidingWindow, anomalies: Iterable[Anomaly]) -> tuple[Source, ...]:
-    """What showed ``anomalies`` to this agent."""
+    """Return the sources in which this agent saw ``anomalies``."""
     if window.awaits_all:
         return ()
     found = dict.fromkeys(source for anomaly in anomalies for source in _of(window, anomaly.signal))
@@ -44,21 +45,21 @@ def _of(window: SlidingWindow, signal: Signal) -> Iterator[Source]:
 
 
 def alert_digest(fingerprint: str) -> bytes:
-    """What the log has in place of an alert's own words."""
+    """Return the digest that the ledger stores instead of an alert's text."""
     return digest_of("alert", fingerprint.encode())[:DIGEST_BYTES]
 
 
 def is_well_again(window: SlidingWindow, source: Source, since_ms: int, now_ms: int) -> bool:
-    """Whether ``source`` has shown this agent, after ``since_ms``, that nothing is wrong there."""
+    """Check whether ``source`` has given this agent a healthy result after ``since_ms``."""
     service = source.service
     is_owners = source.kind in (SourceKind.HEALTH, SourceKind.ORCHESTRATOR)
     if is_owners and is_stopped(window, service):
-        return True  # Nobody wants it to answer. Users do.
+        return True  # A service that was stopped on purpose need not respond. User-facing probes must still pass.
     match source.kind:
         case SourceKind.ALERT:
             firing = {alert_digest(it.fingerprint) for it in window.alerts(service)}
             ended = {alert_digest(it) for it in window.ended_alerts(service)}
-            # Whoever has heard nothing of it for as long as alerts are repeated hears nothing any more.
+            # An alert that was not received for a full repeat interval is over.
             is_over = source.digest in ended or window.has_heard_out(now_ms)
             return source.digest not in firing and is_over
         case SourceKind.HEALTH:
@@ -77,13 +78,13 @@ def is_well_again(window: SlidingWindow, source: Source, since_ms: int, now_ms: 
                 return window.is_unasked(unkept(service), now_ms)
             return is_kept_again(window, service, since_ms)
         case _:
-            return True  # How it is judged tells of now: ``aftermath``.
+            return True  # Other kinds are checked on current data in ``aftermath``.
 
 
 def unsettled(
     incident: Incident, council: Council, window: SlidingWindow, since_ms: int, now_ms: int
 ) -> tuple[Source, ...]:
-    """What opened ``incident``, as f+1 agents say, and has shown this one nothing good since."""
+    """Return the sources that f+1 agents cited for ``incident`` and this one has not seen recover."""
     case = council.cases.get(incident.key)
     known = case.sources.items() if case is not None else ()
     unrelated = split_off(incident, council)
@@ -98,6 +99,6 @@ def unsettled(
 
 
 def named_by(agent: AgentId, incident: Incident, council: Council) -> tuple[Source, ...]:
-    """What ``agent`` has named, and has not taken back."""
+    """Return the sources that ``agent`` has cited and not yet cleared."""
     case = council.cases.get(incident.key)
     return tuple(it for it, who in case.sources.items() if agent in who) if case is not None else ()

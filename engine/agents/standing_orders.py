@@ -1,4 +1,4 @@
-"""What an agent says beside incidents: services that are new to the fleet, and times that are over."""
+"""Operations that an agent submits outside incidents: new services, changes and expirations."""
 
 from collections.abc import Iterator
 
@@ -21,20 +21,20 @@ from engine.vocabulary import (
 )
 
 NEWS_MS = 600_000
-"""What was done to a service longer ago is told by nobody who has only just heard of it."""
+"""An older change to a service is not reported, even if the agent has only just seen it."""
 _DONE = {
     State.RESTARTED: Alteration.RESTARTED,
     State.STOPPED: Alteration.STOPPED,
     State.QUIT: Alteration.ENDED,
 }
 KNOWN_AFTER_MS = 10_000
-"""A service that its orchestrator names for so long has come to stay."""
+"""A new service is reported once its orchestrator has listed it for this long."""
 
 
 def due(
     council: Council, window: SlidingWindow, agent: AgentId, now_ms: int
 ) -> Iterator[Operation]:
-    """What is to be said now; the caller says each thing once."""
+    """Yield the operations that are due now. The caller removes duplicates."""
     if council.law.fold == 1:
         return
     for timed in timed_orders(council):
@@ -55,7 +55,7 @@ def due(
 
 
 def _altered(council: Council, window: SlidingWindow, now_ms: int) -> Iterator[Altered]:
-    """What people and deployments did to services of late, and which servers ended, as long as the log does not have it."""
+    """Yield recent manual changes, deployments and exits that are not in the ledger yet."""
     for spec in council.manifest.service:
         known = council.lives.get(spec.name, ())
         for done in _done_to(window, spec.name, now_ms):
@@ -67,11 +67,13 @@ def _done_to(window: SlidingWindow, service: ServiceName, now_ms: int) -> Iterat
     view, status = window.life(service), window.status(service)
     life = view.life if view is not None else None
     if life is not None and life.by is Doer.SWARM:
-        return  # The certificate says so.
+        return  # The certificate already records this action.
     spec = window.manifest.spec(service)
     is_due = spec is not None and spec.job and life is not None and life.state is State.RESTARTED
     if life is not None and life.state in _DONE and life.since_ms and not is_due:
-        at_ms = life.ordered_ms or life.since_ms  # The same while its new run is still to come.
+        at_ms = (
+            life.ordered_ms or life.since_ms
+        )  # This time stays the same while the new process has yet to start.
         yield Altered(service, _DONE[life.state], life.by, at_ms)
     if not window.awaits_all and status is not None and len(status.changes) > 1:
         before, now = status.changes[-2:]
@@ -81,7 +83,7 @@ def _done_to(window: SlidingWindow, service: ServiceName, now_ms: int) -> Iterat
         )
     if status is None or status.coming is None or status.generation is None:
         return
-    # One that only takes its time is told of once it is live.
+    # A release that is merely slow to start is reported once it is live.
     if any(it.is_new_release for it in complaints_of(window, service, now_ms)):
         old, new = status.generation.release, status.coming
         yield Altered(

@@ -1,4 +1,4 @@
-"""What an agent has said where saying two things would be evidence against it, kept on disk."""
+"""On-disk record of the statements that an agent must never contradict."""
 
 import zlib
 from pathlib import Path
@@ -12,12 +12,13 @@ from engine.files import PRIVATE, replace_file
 from engine.vocabulary import Operation
 
 MAX_KEPT = 512
-"""Older identities belong to incidents long closed."""
+"""Maximum number of statements to keep. Older ones belong to incidents that closed long ago."""
 _FRAME = 12
-"""Bytes before each record: its length, the CRC-32 of that length, and the CRC-32 of the record.
+"""Size of a record's header: its length, the CRC-32 of the length, and the CRC-32 of the record.
 
-A length with a checksum of its own tells a record that was cut off from a damaged length, behind
-which everything that was said later would be lost."""
+The separate checksum distinguishes a truncated record from a corrupt length, which would make all
+later records unreadable.
+"""
 
 log = structlog.get_logger()
 
@@ -28,13 +29,13 @@ class _Line(msgspec.Struct, frozen=True, array_like=True):
 
 
 class StatementFile:
-    """An append-only file of checksummed records, on the disk before a word leaves the agent."""
+    """An append-only file of checksummed statements, each written before it is sent."""
 
     def __init__(self, path: Path) -> None:
-        """Read what was said before a restart; a torn last record was never said.
+        """Load the stored statements. A partly written last record was never sent and is ignored.
 
         Raises:
-            Malformed: the file is damaged elsewhere: what was said after that place is unknown.
+            Malformed: The file is corrupt elsewhere, so the later statements are unknown.
         """
         self._path = path
         self._said: dict[str, Operation] = {}
@@ -49,11 +50,11 @@ class StatementFile:
             self._rewrite()
 
     def _parse(self, data: bytes) -> tuple[int, int]:
-        """Take every record in; how many there were, and where the last whole one ends."""
+        """Load all records. Return their number and the end offset of the last complete one."""
         records = position = 0
         while position < len(data):
             head = data[position : position + _FRAME]
-            # A file system may leave zeros where the bytes of a write under way should be.
+            # A file system may leave zeros in place of an interrupted write.
             if len(head) < _FRAME or not data[position:].strip(b"\0"):
                 break
             if zlib.crc32(head[:4]) != int.from_bytes(head[4:8], "big"):
@@ -84,15 +85,15 @@ class StatementFile:
             del self._said[next(iter(self._said))]
 
     def recall(self, identity: str) -> Operation | None:
-        """What was said under ``identity``."""
+        """Return the operation stored under ``identity``, or None."""
         return self._said.get(identity)
 
     def remember(self, identity: str, operation: Operation) -> None:
-        """Keep ``operation``; durable when it returns.
+        """Store ``operation`` durably. If this raises an error, the operation must not be sent.
 
         Raises:
-            ValueError: something else was said under ``identity``: nothing is kept, say nothing.
-            OSError: there is no room for it: the same.
+            ValueError: A different operation is already stored under ``identity``.
+            OSError: There is no space for the record.
         """
         if self._said.get(identity, operation) != operation:
             raise ValueError(f"{self._path}: {identity}: something else was said before")
@@ -103,11 +104,11 @@ class StatementFile:
             self._rewrite()
 
     def _rewrite(self) -> None:
-        """Have only what is still kept in the file, whole or not at all."""
+        """Atomically rewrite the file with only the statements that are still kept."""
         try:
             self._file.replace(_record(identity, it) for identity, it in self._said.items())
         except OSError as error:
-            # Either file has every record that is kept. The next record retries.
+            # Both the old and the new file have every kept record. The next append retries.
             log.warning("statements_not_compacted", path=str(self._path), why=str(error))
         else:
             self._records = len(self._said)

@@ -1,4 +1,4 @@
-"""Since when each open incident is where it is, by one agent's own clocks (pure)."""
+"""Timing of each open incident's statuses on one agent's own clocks. No I/O."""
 
 from collections.abc import Collection
 
@@ -8,47 +8,49 @@ from engine.council import Incident, IncidentStatus
 from engine.vocabulary import IncidentKey
 
 _LET_IN = "let in"
-"""Since when an attempt that had requests turned away does so no more, beside the statuses of its incident."""
+"""Key for the time at which an attempt stopped shedding load. It is stored like a status."""
 _COMES_BACK = "comes back"
-"""Since when it has waited for its suspect to come back by itself."""
+"""Key for the time at which an incident began to wait for its suspect to come back up."""
 _HELD_UP = "held up"
-"""Since when the plans of an attempt have been losing their time by nobody's fault."""
+"""Key for the time from which an attempt's plans were held up, for example by a freeze."""
 
 
 class Now(msgspec.Struct, frozen=True):
-    """The time, as this agent's own clocks have it."""
+    """The current time on this agent's wall clock and monotonic clock."""
 
     unix_ms: int
     monotonic_ms: int
 
 
 class Stopwatch:
-    """When this agent first saw each incident in each status of each attempt."""
+    """Records when this agent first saw each incident in each status of each attempt."""
 
     def __init__(self) -> None:
-        """Begin with nothing seen."""
         self._since: dict[tuple[IncidentKey, int, str], Now] = {}
 
     def entered(self, incident: Incident, now: Now) -> Now:
-        """When it got where it is; ``now`` where that is news."""
+        """Return when the incident entered its current status, recording ``now`` on the first call."""
         return self._since.setdefault(_stage(incident), now)
 
     def certified_ms(self, incident: Incident, now: Now) -> int:
-        """The Unix time at which this agent saw the attempt certified: what came of it began after that."""
+        """Return the Unix time at which this agent saw the attempt certified, before any action ran."""
         stage = (incident.key, incident.attempt.number, str(IncidentStatus.CERTIFIED))
         return self._since.get(stage, self.entered(incident, now)).unix_ms
 
     def waited_ms(self, incident: Incident, now: Now) -> int:
-        """How long it has been where it is."""
+        """Return how long the incident has been in its current status."""
         return now.monotonic_ms - self.entered(incident, now).monotonic_ms
 
     def opened_ms(self, incident: Incident, now: Now) -> int:
-        """The Unix time at which this agent saw the incident first."""
+        """Return the Unix time at which this agent first saw the incident."""
         seen = (since.unix_ms for key, since in self._since.items() if key[0] == incident.key)
         return min(seen, default=now.unix_ms)
 
     def watched_since(self, incident: Incident, now: Now) -> Now:
-        """When this agent first saw what there is to diagnose: an attempt that nobody had a plan for changed nothing."""
+        """Return when this agent began to observe the situation that is being diagnosed.
+
+        Earlier attempts without a plan are included, because they changed nothing.
+        """
         first = incident.attempt.number
         for before in reversed(incident.attempts[:-1]):
             if before.proposals:
@@ -62,32 +64,32 @@ class Stopwatch:
         return min([*seen, self.entered(incident, now)], key=lambda it: it.monotonic_ms)
 
     def open_for_ms(self, incident: Incident, now: Now) -> int:
-        """How long ago this agent saw the incident first."""
+        """Return how long ago this agent first saw the incident."""
         seen = (it.monotonic_ms for key, it in self._since.items() if key[0] == incident.key)
         return now.monotonic_ms - min(seen, default=now.monotonic_ms)
 
     def let_in(self, incident: Incident, now: Now) -> Now:
-        """When its attempt was first seen to turn no more requests away; ``now`` where that is news."""
+        """Return when the attempt stopped shedding load, recording ``now`` on the first call."""
         return self._since.setdefault((incident.key, incident.attempt.number, _LET_IN), now)
 
     def awaited(self, incident: Incident, now: Now) -> Now:
-        """When its suspect was first seen to come back by itself, in any attempt; ``now`` where that is news."""
+        """Return when the suspect was first seen starting up, recording ``now`` on the first call."""
         return self._since.setdefault((incident.key, 0, _COMES_BACK), now)
 
     def hold_up(self, incident: Incident, now: Now) -> None:
-        """Note that the plans of its attempt lose time in which nobody can decide on them."""
+        """Record that the current attempt's plans are losing time while no decision is possible."""
         self._since.setdefault((incident.key, incident.attempt.number, _HELD_UP), now)
 
     def was_held_up(self, incident: Incident) -> bool:
-        """Whether that was noted of the attempt under way."""
+        """Check whether ``hold_up`` was called for the current attempt."""
         return (incident.key, incident.attempt.number, _HELD_UP) in self._since
 
     def begin_anew(self, incident: Incident, now: Now) -> None:
-        """Count from ``now`` how long it is where it is."""
+        """Restart the timer of the incident's current status at ``now``."""
         self._since[_stage(incident)] = now
 
     def keep_only(self, live: Collection[IncidentKey]) -> None:
-        """Forget all incidents but these."""
+        """Forget all incidents except those in ``live``."""
         self._since = {key: since for key, since in self._since.items() if key[0] in live}
 
 

@@ -1,8 +1,9 @@
-"""A successor before its time: it makes its key, claims its place, and follows the log until then.
+"""A replacement agent before takeover: it creates a key, claims the role and follows the ledger.
 
-It votes on nothing and says nothing, and takes office with the proof that the old epoch has ended,
-or when the next one goes on without it: till then that epoch may need the voice of whoever it replaces. Its vote log is begun before its key exists, so a key without
-one is known to have lost it, and is void.
+Until the takeover it neither votes nor submits, because the old epoch may still need the vote of
+the agent that it replaces. It takes over once it has proof that the old epoch has ended, or once
+the next epoch proceeds without it. Its vote log is created before its key, so a key without a vote
+log has lost the log and is invalid.
 """
 
 import asyncio
@@ -35,10 +36,10 @@ __all__ = ["await_office", "new_key"]
 
 
 def new_key(paths: RunPaths, agent: AgentId, generation: int) -> Ed25519Signer:
-    """The successor's key; made, after its vote log, when it is started for the first time.
+    """Return the successor's key. On the first start, create the vote log and then the key.
 
     Raises:
-        VotesDamaged: there is a key, but the votes that it may have cast are gone.
+        VotesDamaged: The key exists, but the record of its votes is lost.
     """
     folder = paths.successor(agent, generation)
     folder.mkdir(mode=0o700, exist_ok=True)
@@ -48,11 +49,11 @@ def new_key(paths: RunPaths, agent: AgentId, generation: int) -> Ed25519Signer:
 
 
 async def await_office(paths: RunPaths, agent: AgentId, generation: int) -> None:
-    """Return once the successor's own ledger says that its key counts, and the epoch has begun.
+    """Wait until the successor's ledger shows that its key is active and its epoch has begun.
 
     Raises:
-        Malformed: a file of the run is wrong, or not what genesis pins.
-        VotesDamaged: its vote log cannot be used, so this key is void.
+        Malformed: A file in the data directory is invalid or does not match the genesis.
+        VotesDamaged: The vote log is unusable, so this key is invalid.
     """
     signer = new_key(paths, agent, generation)
     genesis, _, _ = await constitution(paths)
@@ -84,7 +85,7 @@ async def _until_ordered_in(
     follower: LedgerFollower,
     following: "asyncio.Task[None]",
 ) -> None:
-    """Claim the place anew in each epoch, until one begins in which it is this key's."""
+    """Publish a claim in each epoch until an epoch begins that uses this key."""
     claimed: Genesis | None = None
     while not following.done():
         now = follower.constitution
@@ -106,7 +107,7 @@ async def _until_begun(
     follower: LedgerFollower,
     following: "asyncio.Task[None]",
 ) -> None:
-    """Keep the proof that the old epoch has ended as the first record of the vote log."""
+    """Wait for proof that the old epoch has ended, and store it as the vote log's first record."""
     votes = VoteLog(paths.successor(agent, generation) / "votes", may_begin=False)
     try:
         while not following.done() and all(isinstance(it, Renounced) for it in votes.records):

@@ -1,8 +1,8 @@
-"""Which slowness no new run would mend (pure).
+"""Detection of slowness that a restart would not fix. No I/O.
 
-A service that is as quick as ever, and seems slow to its callers, loses the time on the way. One that is
-late with every answer, or answers nobody in time and works on all the same, gets too little of a processor,
-and so would the next run.
+If a service is as fast as usual but its callers see it as slow, the time is lost in the network. If
+it answers every check slowly, or times out but keeps working, it gets too little CPU. A new process
+would have the same problem.
 """
 
 from engine.agents.ill_links import ill_callers
@@ -13,23 +13,23 @@ from engine.vocabulary import ServiceName
 
 LOOK_BACK_MS = 10_000
 QUESTION_MS = 1_000
-"""Between two questions."""
+"""Interval between two health checks."""
 LEAST_SILENT_MS = 3_000
 
 
 def is_slow_for_good(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether ``service`` would be as slow again once it is started anew."""
+    """Check whether ``service`` would be just as slow after a restart."""
     return works_on(window, service, now_ms) or bool(ill_callers(window, service, now_ms))
 
 
 def may_work_on(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether ``service`` is silent for too short a time to tell whether it hangs or is late."""
+    """Check whether it is too early to tell if an unresponsive service is hung or only slow."""
     is_asked = bool(window.answers(service, now_ms - LOOK_BACK_MS, now_ms))
     return is_asked and _silent_ms(window, service, now_ms) < LEAST_SILENT_MS
 
 
 def works_on(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether ``service`` answers us late, or has not for a while and goes on asking others."""
+    """Check whether ``service`` responds slowly, or times out but still calls other services."""
     if answers_late(window, service, now_ms):
         return True
     silent_ms = _silent_ms(window, service, now_ms)
@@ -44,7 +44,7 @@ def works_on(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
 
 
 def _silent_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
-    """For how long none of our questions has been answered; 0 where none was asked."""
+    """Return for how long all health checks have timed out, or 0 if there were no checks."""
     answers: list[HealthAnswer] = []
     for back_ms in range(QUESTION_MS, LOOK_BACK_MS + 1, QUESTION_MS):
         answers = window.answers(service, now_ms - back_ms, now_ms)

@@ -1,6 +1,7 @@
-"""Did the repair of an incident help: is it over, or has it failed (pure).
+"""Verification of whether an incident is resolved or its fix has failed. No I/O.
 
-``aftermath`` compares before and after; here is what counts of it for one incident among others.
+``aftermath`` compares the telemetry before and after. This module applies that to one of several
+open incidents.
 """
 
 from engine.agents import aftermath, prediction
@@ -17,21 +18,24 @@ from engine.vocabulary import Cited, ServiceName
 def is_over(
     incident: Incident, council: Council, window: SlidingWindow, since_ms: int, now_ms: int
 ) -> bool:
-    """Whether all that ``incident`` is about has been back to habit since ``since_ms``, and what joined it."""
+    """Check whether the services of ``incident``, including merged ones, are back at baseline.
+
+    Only data after ``since_ms`` counts.
+    """
     joined = joined_services(incident, council)
     if not all(window.is_answered_well(service, 0) for service in joined):
         return False
     ahead = prediction.forecasts(window, now_ms)
     if any(forecast.signal.service == incident.subject for forecast in ahead):
-        return False  # It hurts nobody yet; that is no recovery.
-    # From format 3 on the log has what was never answered well (``engine.agents.sources``).
+        return False  # The limit is still forecast. A lack of impact so far is not a recovery.
+    # From format 3 on, the ledger records which checks failed (``engine.agents.sources``).
     doubts = council.law.fold < Cited.SINCE
     unrelated = split_off(incident, council)
     own = [
         it for it in incident.anomalies if it.signal.caller or it.signal.service not in unrelated
     ]
     if not window.awaits_all and not has_seen_it_end(window, own, since_ms, doubts=doubts):
-        return False  # Whoever has not asked since, or never had a good answer, does not know.
+        return False  # This agent has not probed since then, or has never had a good result.
     causes = causes_of(incident)
     about = causes | joined if causes else causes
     apart = shown_elsewhere(incident, council)
@@ -53,7 +57,7 @@ def _opened_by(incident: Incident) -> set[ServiceName]:
 
 
 def _felt_on(incident: Incident, manifest: Manifest) -> set[Link]:
-    """The calls of users that have shown somebody this incident."""
+    """Return the links from users on which any agent saw this incident."""
     seen = (incident.anomalies, *incident.witnesses.values())
     signals = (it.signal for anomalies in seen for it in anomalies)
     return {(it.caller, it.service) for it in signals if aftermath.is_outside(it.caller, manifest)}
@@ -62,7 +66,7 @@ def _felt_on(incident: Incident, manifest: Manifest) -> set[Link]:
 def has_failed(
     incident: Incident, council: Council, window: SlidingWindow, stopwatch: Stopwatch, now: Now
 ) -> bool:
-    """Whether it is worse since the newest attempt's actions were done, or what they began has gone again."""
+    """Check whether the latest attempt made things worse, or the process that it started died."""
     attempt = incident.attempt
     acted_ms = stopwatch.entered(incident, now).unix_ms
     if now.unix_ms < acted_ms + lapses_ms(attempt):
@@ -71,15 +75,15 @@ def has_failed(
     if turned_away_ms(attempt):
         if still_turns_away(attempt, window):
             return False
-        # Who was turned away on purpose until then is no sign that it did not help.
+        # Requests that were shed on purpose do not show that the fix failed.
         judged_ms = stopwatch.let_in(incident, now).unix_ms
-    # What was foreseen may have begun to hurt before it was acted on: that is not the action's.
+    # A forecast problem may have had an impact before the action, which is not the action's fault.
     looks_worse = all(
         aftermath.worse(
             window, council.manifest, before_ms, judged_ms, now.unix_ms, causes_of(incident)
         )
         for before_ms in (stopwatch.opened_ms(incident, now), acted_ms)
     )
-    # Without an undo to fire, this ends an attempt whose repair did not hold at once.
+    # If there is no undo, a fix that did not last ends the attempt at once.
     undoes = attempt.live is not None and bool(attempt.live.plan.undo)
     return looks_worse or (not undoes and did_not_hold(attempt, window, acted_ms))

@@ -1,6 +1,7 @@
-"""How callers get through to a service, and how often they ask, as one agent's window has it (pure).
+"""The health of callers' routes to a service, and their retries, in an agent's window. No I/O.
 
-A link may have another way to the same callee. It helps those who suffer on the first, and nobody else.
+A link may have an alternate route to the same callee. Switching helps only the callers that are
+affected on the current route.
 """
 
 from engine.cluster.dials import Dial
@@ -13,13 +14,13 @@ LATELY_MS = 5_000
 REMEMBERED_MS = 110_000
 LEAST_ATTEMPTS = 3
 ILL_SHARE = 0.3
-"""Of the calls on a link, or to a service."""
+"""The share of bad calls from which a link or a service counts as degraded."""
 SILENT_SHARE = 0.1
-"""Of the bytes that usually come back, where nothing else is counted."""
+"""A link without request counts is silent below this share of its usual response bytes."""
 
 
 def ill_ways(window: SlidingWindow, service: ServiceName, now_ms: int) -> tuple[str, ...]:
-    """Callers of a service whose calls fail, are late or stay without an answer; the worst first."""
+    """Return the callers whose calls to ``service`` fail, are slow or get no response, worst first."""
     found = {
         caller: _suffering(series, now_ms)
         for (caller, callee), series in window.links.items()
@@ -30,7 +31,7 @@ def ill_ways(window: SlidingWindow, service: ServiceName, now_ms: int) -> tuple[
 
 
 def other_ways(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Repair]:
-    """For each caller that suffers: the turn to its other way, where there is one."""
+    """Return an action that switches routes for each affected caller that has an alternate one."""
     status = window.status(service)
     ill = ill_ways(window, service, now_ms)
     if status is None:
@@ -44,30 +45,30 @@ def other_ways(window: SlidingWindow, service: ServiceName, now_ms: int) -> list
 
 
 def runs_to_spare(status: ServiceStatus) -> tuple[Dial, ...]:
-    """Of several runs, those that do not answer and may be left out."""
+    """Return the unresponsive replicas that may be taken out of rotation."""
     return tuple(
         it for it in status.dials if it.knob is Knob.INSTANCE and it.now == "in" and it.may_be
     )
 
 
 def asked_again(window: SlidingWindow, service: ServiceName) -> bool:
-    """Whether a caller of a service asks again when it fails him: then it is not customers who are too many."""
+    """Check whether a caller of ``service`` retries, so an overload may be a retry storm."""
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     statuses = [window.status(caller) for caller in callers]
     return any(it is not None and it.dial(Knob.RETRIES) is not None for it in statuses)
 
 
 def _suffering(series: LinkSeries, now_ms: int) -> float:
-    """The share of a link's calls that suffer now."""
+    """Return the share of a link's recent calls that are degraded."""
     lately = series.counts(now_ms - LATELY_MS, now_ms)
     if series.carries_requests:
         bad = max(lately.failures, lately.late)
         return bad / lately.attempts if lately.attempts >= LEAST_ATTEMPTS else 0.0
     usual = _answered(series.counts(now_ms - REMEMBERED_MS, now_ms - 2 * LATELY_MS))
-    # A statement that fails is counted nowhere; that a store says next to nothing can be seen.
+    # Failed queries are not counted, but a datastore that sends almost no data can be detected.
     return float(lately.asked_bytes > 0 and _answered(lately) <= SILENT_SHARE * usual)
 
 
 def _answered(counts: Counts) -> float:
-    """Bytes that come back for each one that goes."""
+    """Return the bytes received per byte sent."""
     return counts.answered_bytes / counts.asked_bytes if counts.asked_bytes else 0.0

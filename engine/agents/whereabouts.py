@@ -1,7 +1,7 @@
-"""Where trouble of one service shows, and whether it came with a change (pure).
+"""Where a service's failure is visible, and whether it began with a change. No I/O.
 
-Users suffer from whatever breaks below them. So that they do speaks for no plan in particular: judges look at the
-service that would be changed.
+Any failure in the call graph affects users, so user impact supports no particular plan. Agents
+assess a plan by the service that it would change.
 """
 
 from engine.agents.ways import ill_ways
@@ -10,19 +10,20 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import ServiceName
 
 TRIED_MS = 5_000
-"""So long after a change customers have tried it."""
+"""Time after a change by which real traffic has exercised it."""
 LEAST_CALLS = 5
 WELL_SHARE, ILL_SHARE = 0.1, 0.25
-"""Of its calls: fewer fail of what does well, more of what is broken from the start."""
+"""Shares of bad calls: at most the first for a healthy service, at least the second for one that is broken from the start."""
 
 
 def shows_at(
     window: SlidingWindow, manifest: Manifest, service: ServiceName, now_ms: int
 ) -> frozenset[ServiceName]:
-    """The services whose calls and answers tell how ``service`` does.
+    """Return the services whose calls and health checks show the health of ``service``.
 
-    Itself, where somebody tells of its calls. Nobody counts a store's statements, so whoever makes them
-    speaks for it; and where no calls are told of at all, everybody who needs it.
+    That is the service itself if it has request metrics. A datastore's queries are not counted, so
+    its callers are included. Without any call telemetry, all direct and indirect callers are
+    included.
     """
     into = [link for link in window.links if link[1] == service]
     if not any(window.hears_link(link, now_ms) for link in into):
@@ -35,9 +36,9 @@ def shows_at(
 def store_in_trouble(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> ServiceName | None:
-    """A store that ``service`` needs and that is full, locked, or gives it no answer; None where all are well.
+    """Return a datastore of ``service`` that is full, locked or unresponsive, or None.
 
-    Whoever is kept from his work by that is not mended himself.
+    A service that is blocked by its datastore is not the one to fix.
     """
     for call in window.manifest.call:
         status = window.status(call.callee)
@@ -54,11 +55,11 @@ def store_in_trouble(
 def did_well_since(
     window: SlidingWindow, service: ServiceName, change_ms: int, now_ms: int
 ) -> bool | None:
-    """Whether ``service`` did its work just after a change; None where that cannot be told."""
+    """Return whether ``service`` worked right after a change, or None if that is unknown."""
     until_ms = min(now_ms, change_ms + TRIED_MS)
     alive = window.alive_since(service, change_ms, until_ms)
     if alive and not alive[-1]:
-        return False  # The run before it ended for it, so only the newest look says how it does.
+        return False  # The change stopped the previous process, so only the latest poll counts.
     into = [it for (_, callee), it in window.links.items() if callee == service]
     counts = [
         it.counts(change_ms + it.lag_ms, until_ms + it.lag_ms) for it in into if it.carries_requests

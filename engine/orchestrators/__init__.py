@@ -1,1 +1,1 @@
-"""Whatever runs services: a folder for each kind of it, and what all of them share."""
+"""Support for orchestrators, with one package for each and the code that they share."""

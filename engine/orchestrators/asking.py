@@ -1,6 +1,6 @@
-"""Asks a tool of the user's, within a time and a size, with his own settings and logins (a shell).
+"""Queries through the user's command-line tools and logins, with time and size limits.
 
-What a tool complains of may hold addresses with passwords. So its words are read and never shown.
+A tool's error output may contain URLs with passwords, so it is inspected but never shown.
 """
 
 import asyncio
@@ -14,24 +14,24 @@ WITHIN_S = 10.0
 
 
 class Silent(Exception):
-    """The tool gave no answer that could be used; says why."""
+    """The tool gave no usable output. The message gives the reason."""
 
 
 class Answer(NamedTuple):
-    """What a tool printed."""
+    """The exit code and output of a tool."""
 
     code: int
     text: str
     complaint: str
-    """For ``in`` alone."""
+    """The standard error output. Search it with ``in``, but never show it."""
 
 
 async def ask(*argv: str, within_s: float = WITHIN_S) -> Answer:
-    """What ``argv`` prints; no shell reads it, and nobody is asked for a password.
+    """Run ``argv`` without a shell or a password prompt, and return its output.
 
     Raises:
-        FileNotFoundError: there is no such tool.
-        Silent: it took too long, printed too much, or could not be started.
+        FileNotFoundError: The tool is not installed.
+        Silent: The tool timed out, printed too much, or could not be started.
     """
     try:
         process = await asyncio.create_subprocess_exec(

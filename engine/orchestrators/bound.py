@@ -1,4 +1,4 @@
-"""One service in the words of whoever runs it: what each orchestrator's own binding says of itself (pure)."""
+"""The base class of bindings, which identify a service in its orchestrator's terms. No I/O."""
 
 from collections.abc import Hashable
 from typing import Any, ClassVar
@@ -11,46 +11,49 @@ from engine.vocabulary import Action, Adjust, Generation, RestartService, Servic
 __all__ = ["SAME_SERVICE", "Bound", "fields_of"]
 
 SAME_SERVICE = ("dial", "most_replicas")
-"""Fields that may change while what they belong to stays the same service."""
+"""Fields that can change without making the binding refer to a different service."""
 _USUAL = {"kind": "Deployment"}
-"""Fields that came after a release, with the value that stood for all before."""
+"""Fields that were added in a later release, with the value that was implied before."""
 
 
 def fields_of(binding: msgspec.Struct) -> dict[str, Any]:
-    """What ``binding`` says beyond what was meant before it could be said: by this runs and rights are known."""
+    """Return the fields of ``binding``, except newer fields that have their legacy value.
+
+    Stored process instances and permissions are keyed by the result, so it must stay stable.
+    """
     fields: dict[str, Any] = msgspec.to_builtins(binding)
     return {name: it for name, it in fields.items() if _USUAL.get(name) != it}
 
 
 class Bound(Turnable, frozen=True):
-    """What a service is bound to; the module of its class stands in the folder of its orchestrator."""
+    """The resource that a service is bound to. Each subclass is in its orchestrator's package."""
 
     tool: ClassVar[str] = ""
-    """The program by which its orchestrator is asked: ``connect --keep`` sees to it that a service finds it."""
+    """The orchestrator's command-line tool. ``connect --keep`` ensures that the installed service finds it."""
     counts_restarts: ClassVar[bool] = True
-    """Whether its orchestrator tells how often it has started the service again."""
+    """Whether the orchestrator reports a restart count."""
     ends_all: ClassVar[bool] = True
-    """Whether nothing is left of a run that its orchestrator calls ended."""
+    """Whether all processes are gone once the orchestrator reports the service as stopped."""
     keeps_log: ClassVar[bool] = True
-    """Whether its orchestrator keeps what it prints; else its owner names a file."""
+    """Whether the orchestrator stores the service's output. If not, the user names a log file."""
     may_be_far: ClassVar[bool] = False
-    """Whether the processes that it tells of may be another machine's."""
+    """Whether the reported processes may be on another machine."""
     uses_host_packages: ClassVar[bool] = True
     """Whether a package upgrade on this host may stop or restart the service."""
 
     @property
     def folder(self) -> str:
-        """The orchestrator's, in ``engine/orchestrators``."""
+        """The name of the orchestrator's package in ``engine/orchestrators``."""
         return type(self).__module__.split(".")[-2]
 
     @property
     def read_with(self) -> Hashable:
-        """The same for all services whose state one question tells; None where each is asked about alone."""
+        """A key shared by services whose state is read in one query, or None to read separately."""
         return None
 
     @property
     def identity(self) -> str:
-        """What makes it another service, or another command, when it changes."""
+        """A string that changes when the binding refers to a different service or command."""
         fields = fields_of(self)
         return msgspec.json.encode(
             {name: it for name, it in fields.items() if name not in SAME_SERVICE}
@@ -58,29 +61,29 @@ class Bound(Turnable, frozen=True):
 
     @property
     def knows_releases(self) -> bool:
-        """Whether an earlier release can be put live again."""
+        """Whether the service can be rolled back to an earlier release."""
         return False
 
     @property
     def most_runs(self) -> int:
-        """So many it may get while it is flooded; 0 where their number is left alone."""
+        """The maximum number of replicas under overload, or 0 if the service is never scaled."""
         return 0
 
     def line_for(self, action: Action) -> str:
-        """What carries ``action`` out, as a person would type it; begins with ``nothing`` where nothing does."""
+        """Return the shell command for ``action``, or a text starting with ``nothing`` if none exists."""
         raise NotImplementedError
 
     @property
     def start_line(self) -> str:
-        """What starts it while it does not run, as a person would type it; empty where nothing does."""
+        """The shell command that starts the service when it is down, or an empty string."""
         line = self.line_for(RestartService(ServiceName(""), Generation(0, 0, "")))
         return "" if line.startswith("nothing") else line
 
     @property
     def resume_line(self) -> str:
-        """The same where somebody has stopped it."""
+        """The shell command that starts the service after it was stopped on purpose."""
         return self.start_line
 
     def scale_line(self, action: Adjust) -> str:
-        """What gives it another number of runs, as a person would type it."""
+        """Return the shell command that changes the number of replicas."""
         raise NotImplementedError

@@ -1,4 +1,4 @@
-"""Whether a command may be run: nobody but root and us can have changed what it does."""
+"""Checks that only root and the current user can modify a configured command."""
 
 import os
 import re
@@ -9,12 +9,12 @@ from pathlib import Path
 _INTERPRETER = re.compile(r"(ba|da|k|z|a|fi)?sh|python[\d.]*|pypy[\d.]*|perl|ruby|node|php")
 _RUNS_ANOTHER = {"env", "sudo", "doas", "nice", "ionice", "timeout", "setsid", "nohup"}
 _INLINE = re.compile(r"-[a-zA-Z]*[cem]")
-"""``sh -c``, ``python -m``, ``perl -e``: what follows is no script's path."""
+"""Options such as ``sh -c``, ``python -m`` and ``perl -e``, whose argument is not a script path."""
 MAX_LINKS = 40
 
 
 def objection_to(argv: Sequence[str]) -> str:
-    """Why ``argv`` is not safe to run, with the remedy; empty when it is."""
+    """Return why ``argv`` is unsafe to run and how to fix that, or an empty string if it is safe."""
     program, *rest = argv
     if not program.startswith("/"):
         return f"{program!r} is no absolute path; write one"
@@ -59,7 +59,7 @@ def _objection_to_file(path: Path, *, to_run: bool) -> str:
 
 
 def _where_it_could_be_changed(path: Path) -> Iterator[Path]:
-    """The file, each link that leads to it, and all folders above them."""
+    """Yield the file and all directories above it and above each symlink that leads to it."""
     for _ in range(MAX_LINKS):
         yield from path.parents
         if not path.is_symlink():
@@ -72,12 +72,12 @@ def _where_it_could_be_changed(path: Path) -> Iterator[Path]:
 
 def _objection_to_place(place: Path) -> str:
     found = place.stat()
-    # Of a link its own owner counts too: he can have it lead elsewhere.
+    # Check the owner of a symlink too, who could point it elsewhere.
     for owner in (place.lstat().st_uid, found.st_uid):
         if owner not in {0, os.geteuid()}:
             whose = f"{place} belongs to {_name_of(owner)}, neither root nor us"
             return f"{whose}; run: chown -h root {place}"
-    # In a sticky folder others may add files, and replace none of ours.
+    # In a sticky directory, other users can add files but cannot replace existing ones.
     sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
     if found.st_mode & 0o022 and not sticky:
         return f"others can write {place}; run: chmod go-w {place}"
@@ -85,7 +85,7 @@ def _objection_to_place(place: Path) -> str:
 
 
 def _name_of(user: int) -> str:
-    import pwd  # Settings are read by people too, whose system may have none.
+    import pwd  # Imported here because settings are also read on systems that have no ``pwd`` module.
 
     try:
         return pwd.getpwuid(user).pw_name

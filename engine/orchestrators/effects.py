@@ -1,4 +1,4 @@
-"""What whoever changes a service is given besides the action itself."""
+"""The context that is passed to an orchestrator together with an action."""
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -8,23 +8,23 @@ import msgspec
 
 
 class PastRun(msgspec.Struct, frozen=True):
-    """A run that was seen alive."""
+    """A process instance that was seen running."""
 
     pid: int
     seen_ms: int
-    """When that was, the last time."""
+    """When it was last seen running."""
 
 
 class Effect(NamedTuple):
-    """One action that is about to be carried out."""
+    """The context of an action that is about to be executed."""
 
     order: str
-    """Names it for ever, where the orchestrator can keep such a name."""
+    """A permanent ID of the action, for orchestrators that can store one."""
     folder: Path
-    """Where may be kept what outlives it."""
+    """A directory for files that must outlive the action."""
     begin: Callable[[], None]
-    """To be called just before anything changes: from then on it is known to have begun."""
+    """Call this just before the first change, to record that the action has started."""
     begun: Callable[[int], None]
-    """To be told which process carries it out: that one may outlive us, and is waited for then."""
+    """Call this with the PID of the process that executes the action, so that a restarted actuator can wait for it."""
     runs: Sequence[PastRun] = ()
-    """The service's newest runs that had a process, the live one last."""
+    """The service's recent process instances that had a PID, with the live one last."""

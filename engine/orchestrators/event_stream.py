@@ -1,4 +1,4 @@
-"""Keeps one tool open that speaks whenever something changes, so that nobody has to ask all the time."""
+"""A long-running watch command that triggers a poll on each change, to avoid constant polling."""
 
 import asyncio
 import os
@@ -10,34 +10,34 @@ from engine.orchestrators import tools
 from engine.process.parent_watch import dying_with
 
 BEGIN_ANEW_S = 5.0
-"""After it ended: the orchestrator may be starting."""
+"""Delay before restarting the watch command. The orchestrator may be starting."""
 AT_MOST_EVERY_S = 0.5
 AT_MOST_SHARE = 5
-"""So many times as long as looks take, nobody looks, on average."""
+"""On average, the pause between polls is at least this multiple of a poll's duration."""
 AT_ONCE_S = 30.0
-"""So much of that may wait: after a quiet time each step of a change is seen at once."""
+"""Pause time that may be deferred, so that after a quiet period each step of a change is seen at once."""
 CONNECTED_S = 3.0
 LOOK_EVERY_S = 1.0
-"""While nothing tells of changes."""
+"""Poll interval while no watch command is connected."""
 LOOK_RARELY_S = 10.0
-"""While it does: should a word of it be lost, that is noticed then."""
+"""Poll interval while the watch command is connected, in case an event is lost."""
 
 
 class EventStream:
-    """Says when the next look is due; what the tool prints is not read."""
+    """Schedules polls based on a watch command. The command's output is not parsed."""
 
     def __init__(self, argv: Sequence[str] = ()) -> None:
-        """Hear ``argv``; without one a look is due each second."""
+        """Use ``argv`` as the watch command. Without one, a poll is due every second."""
         self._argv = argv
         self._open_since_s: float | None = None
         self._spoken = asyncio.Event()
         self._rested_s = 0.0
-        """When the pauses that the looks so far ask for are over."""
+        """The time at which the pauses owed for all earlier polls end."""
 
     async def run(self) -> None:
-        """Keep the tool open until cancelled."""
+        """Keep the watch command running until cancelled."""
         while self._argv:
-            with suppress(OSError):  # Not installed: whoever looks says so.
+            with suppress(OSError):  # The tool is not installed. The poll reports that.
                 await self._hear()
             await asyncio.sleep(BEGIN_ANEW_S)
 
@@ -60,14 +60,15 @@ class EventStream:
         finally:
             self._open_since_s = None
             if process.returncode is None:
-                # A script that wraps the tool would leave it behind, and with it the pipe open.
+                # Kill the whole group, or a wrapper script would leave the tool running and the
+                # pipe open.
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
 
     async def next_look(self, took_s: float = 0.0) -> None:
-        """Return when a look is due, counted from the end of the one before, which ``took_s``."""
-        # A busy cluster changes all the time, and shall not keep a core busy here.
+        """Wait until the next poll is due. ``took_s`` is the duration of the poll that just ended."""
+        # A busy cluster changes constantly, and polling it must not saturate a CPU.
         now_s = asyncio.get_running_loop().time()
         rested_s = max(self._rested_s, now_s) + AT_MOST_SHARE * took_s
         self._rested_s = min(rested_s, now_s + AT_ONCE_S + LOOK_RARELY_S)
@@ -80,7 +81,7 @@ class EventStream:
         self._spoken.clear()
 
     def _hears(self) -> bool:
-        """Whether the tool has had time to reach whom it listens to, and has not given up."""
+        """Check whether the watch command is running and has had time to connect."""
         since_s = self._open_since_s
         return since_s is not None and asyncio.get_running_loop().time() - since_s > CONNECTED_S
 

@@ -1,4 +1,4 @@
-"""What was found: services, how each is known to who runs it, and what a tool said instead (values)."""
+"""Value types for the results of service discovery."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -33,7 +33,7 @@ SERVERS = {
         "zookeeper", "couchdb", "influxdb", "consul", "vault",
     ),
 }  # fmt: skip
-"""By kind of a manifest, programs that keep data; those of no kind are told apart from nothing else."""
+"""Programs that store data, by manifest kind. The empty key lists those without a kind of their own."""
 
 
 UNREACHABLE = (
@@ -44,33 +44,33 @@ UNREACHABLE = (
     "i/o timeout",
     "unable to connect",
 )
-"""What tools say of servers that do not answer; Docker's own words have changed with version 29."""
+"""Error messages of tools for an unreachable server. Docker's wording changed in version 29."""
 
 _HOST = re.compile(
     r"""(?:^|(?<=//)|(?<=[\s@,;="'(\[]))([a-z0-9_][\w.-]*)(?::(\d{1,5}))?(?=$|[/\s,;"')\]])""",
     re.MULTILINE,
 )
-"""What stands where an address has its host: before a port, a path or nothing. No folder is one."""
+"""Matches the host of an address, followed by a port, a path or nothing. It does not match directories."""
 _IPV6 = re.compile(
     r"(?<![\w:.])\[?([0-9a-f]{0,4}(?::[0-9a-f]{0,4}){2,7})(?:\](?::(\d{1,5}))?)?(?![\w:.])"
 )
 _HERE = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|\d+")
-"""Hosts that lead to no other machine, and numbers that are none."""
+"""Matches local hosts, and plain numbers, which are not hosts."""
 _PORT = re.compile(r"\w*PORT=(\d{1,5})", re.IGNORECASE)
-"""A variable that has a port alone: its host is another variable, or this machine."""
+"""Matches a variable that holds only a port. Its host is in another variable or is this machine."""
 _VARIABLE = re.compile(r"[A-Za-z_]\w*=")
 
 
 ANY_MACHINE = ""
-"""As a host: any machine of the fleet. All nodes of a cluster answer at the same ports."""
+"""A wildcard host for any machine of the fleet. All nodes of a cluster serve the same node ports."""
 
 
 class Told:
-    """What a service was told when it started: its environment and its arguments.
+    """The environment and arguments with which a service was started.
 
-    Passwords are among them. So nothing in here can be printed, encoded or asked for: the one
-    question that it answers is whether a host that the asker knows already is named in it.
-    A text is an argument, or a variable of the environment with its name: ``STOCK_PORT=8000``.
+    They may contain passwords, so they cannot be printed, encoded or retrieved. The class only
+    answers whether they mention a host that the caller already knows. Each text is an argument or a
+    variable with its name, such as ``STOCK_PORT=8000``.
     """
 
     __slots__ = ("_named", "variables")
@@ -78,14 +78,14 @@ class Told:
     def __init__(
         self, texts: Iterable[str] = (), settings: Iterable[str] = (), *, of_process: bool = False
     ) -> None:
-        """``settings`` are lines of its files.
+        """Index the hosts in ``texts`` and in ``settings``, the lines of the service's config files.
 
-        A process has also what its supervisor was told; a container has nothing but its own.
+        Set ``of_process`` for a process, which inherits its supervisor's environment. A container does not.
         """
         texts = tuple(texts)
         variables = (hash(it) for it in texts if _VARIABLE.match(it))
         self.variables = frozenset(variables if of_process else ())
-        """One number for each variable that may be inherited; none where nobody can read them."""
+        """A hash of each variable that may be inherited. Empty if the variables cannot be read."""
         self._named: dict[tuple[str, int], set[int]] = {}
         for text in (*texts, *settings):
             alone = _PORT.fullmatch(text)
@@ -94,7 +94,8 @@ class Told:
                 labels = host.split(".")
                 if port and (is_address(host) or own_label(host)) and not _HERE.fullmatch(host):
                     self._named.setdefault((ANY_MACHINE, int(port)), set()).add(hash(text))
-                # ``orders.shop.svc`` is ``orders`` too; ``orders.stripe.com`` is nobody of ours.
+                # ``orders.shop.svc`` also counts as ``orders``, but ``orders.stripe.com`` is
+                # external.
                 for count in range(1 if own_label(host) else len(labels), len(labels) + 1):
                     name = ".".join(labels[:count])
                     for place in ((name, 0), (name, int(port or 0))):
@@ -104,94 +105,94 @@ class Told:
         return "Told(…)"
 
     def names(self, host: str, port: int = 0, unlike: "Told | None" = None) -> bool:
-        """Whether ``host`` is named as an address; with a ``port`` only before that one.
+        """Check whether ``host`` appears in an address, together with ``port`` if one is given.
 
-        What ``unlike`` was told in the very same words does not count.
+        Texts that also appear verbatim in ``unlike`` do not count.
         """
         alike = unlike.marks(host, port) if unlike is not None else frozenset()
         return not self.marks(host, port) <= alike
 
     def without(self, variables: frozenset[int]) -> "Told":
-        """The same without what these ``variables`` say."""
+        """Return a copy without the variables whose hashes are in ``variables``."""
         rest = Told()
         rest.variables = self.variables - variables
         rest._named = {place: left for place, it in self._named.items() if (left := it - variables)}
         return rest
 
     def marks(self, host: str, port: int) -> frozenset[int]:
-        """One number for each text that names ``host`` so: the same for the same text."""
+        """Return the hash of each text that mentions ``host`` and ``port``."""
         return frozenset(self._named.get((host.lower(), port), ()))
 
 
 class Way(IntEnum):
-    """How people come to a service, the surest sign of people first."""
+    """How a service is exposed, ordered from the strongest indication that it is user-facing."""
 
     INGRESS = 1
     BALANCER = 2
     NODE = 3
-    """A port of all nodes of its cluster."""
+    """A port on all nodes of the cluster."""
     HERE = 4
-    """It listens on this machine."""
+    """The service listens on this machine."""
     WITHIN = 5
-    """Only who runs in its cluster reaches it."""
+    """The service is reachable only inside its cluster."""
 
 
 class Address(msgspec.Struct, frozen=True):
-    """Where a service of a cluster answers people."""
+    """An address at which users can reach a service in a cluster."""
 
     url: str
     way: Way
     host: str = ""
-    """The name to be given, where ``url`` has none."""
+    """The Host header to send if ``url`` has no host name."""
 
 
 class Found(msgspec.Struct, frozen=True, kw_only=True):
-    """One service, as who runs it tells of it."""
+    """A discovered service, as its orchestrator describes it."""
 
     name: str
-    """As its owner calls it."""
+    """The name that the user gave the service."""
     place: str
-    """Where it runs, in words: ``supervisord``, ``compose shop``."""
+    """Where the service runs, for display: ``supervisord``, ``compose shop``."""
     resource: Mapping[str, str | int]
-    """What ``[resources.NAME]`` has of it; empty where nothing can be done to it."""
+    """The content of ``[resources.NAME]`` for the service. Empty if no action is possible."""
     state: str = ""
-    """Empty while it runs well; else what is wrong with it, in words."""
+    """A description of what is wrong, or empty if the service is healthy."""
     pid: int = 0
-    """Its first process, where it is one of this machine."""
+    """The PID of the main process, if it runs on this machine."""
     program: str = ""
-    """Its program or image, by which databases are known."""
+    """The program or image name, which is used to recognize databases."""
     hosts: tuple[str, ...] = ()
-    """Names and addresses by which others reach it, on its network."""
+    """The names and addresses by which other services on its network reach the service."""
     ports: tuple[int, ...] = ()
-    """Where it listens on this machine."""
+    """The ports on which the service listens on this machine."""
     pages: tuple[str, ...] = ()
-    """Health pages that its owner has written down, as this machine reaches them."""
+    """The configured health check URLs, as reachable from this machine."""
     health: str = ""
-    """The page that answered."""
+    """The health check URL that responded."""
     host: str = ""
-    """The name that had to be given for that; empty where any does."""
+    """The Host header that the health check needs, or empty if any works."""
     log: str = ""
-    """A file that can be read from here."""
+    """A log file that is readable from this machine."""
     errors: str = ""
-    """Another file, where its supervisor keeps apart what it complains of."""
+    """A second log file, if the supervisor stores standard error separately."""
     log_format: str = "plain"
     after: tuple[str, ...] = ()
-    """Names of services that are started before it."""
+    """The names of the services that are started before this one."""
     told: Told = Told()
     sites: tuple[str, ...] = ()
-    """Hosts as which its settings have it answer people."""
+    """The public host names in the service's settings."""
     aliases: tuple[str, ...] = ()
-    """What it is called in its own telemetry, where that is another name."""
+    """Other names that the service uses in its own telemetry."""
     missing: tuple[str, ...] = ()
-    """What cannot be seen, with the reason."""
+    """What could not be discovered, with the reason."""
     has_health_check: bool = False
     """Whether its orchestrator runs a health check, and reports the result in the status."""
     job: bool = False
-    """Whether it is there to do its work and end."""
+    """Whether the service is a job that runs to completion."""
     addresses: tuple[Address, ...] = ()
-    """Where it answers people who do not come by this machine, the best first."""
+    """The addresses at which users reach the service other than through this machine, best first."""
     leading: tuple[tuple[str, int], ...] = ()
-    """Hosts with ports that lead to it from any place; port 0 where all of the host's do."""
+    """The hosts and ports that lead to the service from anywhere. Port 0 means all ports."""
     listeners: Mapping[int, str] = {}
     """By port, the local IP address that accepts connections; 127.0.0.1 for a port that is not listed."""
     certificates: tuple[str, ...] = ()
@@ -204,23 +205,23 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_asked(self) -> bool:
-        """Whether anybody could ask it anything."""
+        """Whether the service has any port or address to which requests can be sent."""
         return bool(self.ports or self.addresses)
 
 
 class Looked(msgspec.Struct, frozen=True):
-    """What came of asking one tool."""
+    """The result of discovery with one tool."""
 
     tool: str
     answered: bool
     said: str
     mend: str = ""
-    """The command that gives what is missing."""
+    """A command that fixes what is missing."""
     services: tuple[Found, ...] = ()
 
 
 class Evidence(StrEnum):
-    """How a call is known, the surest first; as a manifest has it in ``known_by``."""
+    """How a call was discovered, most reliable first. It is stored in the manifest's ``known_by``."""
 
     SOCKETS = "sockets"
     ENVIRONMENT = "environment"
@@ -228,7 +229,7 @@ class Evidence(StrEnum):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """A human-readable description."""
         return _EVIDENCE[self]
 
 
@@ -240,7 +241,7 @@ _EVIDENCE = {
 
 
 class FoundCall(msgspec.Struct, frozen=True):
-    """``caller`` asks ``callee``, both as ``Found.name`` has them."""
+    """A discovered call from ``caller`` to ``callee``. Both are ``Found.name`` values."""
 
     caller: str
     callee: str
@@ -248,18 +249,18 @@ class FoundCall(msgspec.Struct, frozen=True):
 
 
 class Promised(msgspec.Struct, frozen=True):
-    """What people use: an address, and the name of the service that answers there."""
+    """A user-facing URL to probe, and the name of the service that serves it."""
 
     url: str
     service: str
     host: str = ""
-    """The name by which they come, where ``url`` has only an address."""
+    """The host name that users request, if ``url`` has only an IP address."""
     is_page: bool = True
-    """Whether people read what it answers, and not their programs."""
+    """Whether the response is a web page rather than API data."""
     is_reached: bool = True
-    """Whether it answers whoever asks from this machine."""
+    """Whether the URL responds to requests from this machine."""
     within: str = ""
-    """Where whoever runs in its cluster reaches the same."""
+    """The equivalent URL inside the cluster."""
     ca_file: str = ""
     """The private certificate authority that issued its certificate."""
     verify_tls: bool = True
@@ -269,7 +270,7 @@ class Promised(msgspec.Struct, frozen=True):
 
 
 def kind_of(program: str) -> tuple[str, bool]:
-    """The manifest's kind of what runs ``program``, and whether it keeps data that a restart delays."""
+    """Return the manifest kind of ``program``, and whether it is a datastore."""
     words = set(re.split(r"[^a-z]+", program.lower()))
     for kind, programs in SERVERS.items():
         if words & set(programs):
@@ -278,10 +279,10 @@ def kind_of(program: str) -> tuple[str, bool]:
 
 
 def one_line(text: str) -> str:
-    """``text`` as it may stand on a screen and in a comment: labels can hold line ends and colours."""
+    """Return ``text`` as one printable line, because labels may contain newlines or colour codes."""
     return "".join(it if it.isprintable() else " " for it in text).strip()[:120]
 
 
 def counted(number: int, word: str) -> str:
-    """``1 service``, ``3 services``."""
+    """Return a count with its noun, such as ``1 service`` or ``3 services``."""
     return f"{number} {word}{'' if number == 1 else 's'}"

@@ -1,4 +1,4 @@
-"""Which page of a service says whether it is well (pure)."""
+"""Recognition of a service's health check endpoint. No I/O."""
 
 import re
 from typing import NamedTuple
@@ -6,7 +6,7 @@ from typing import NamedTuple
 __all__ = ["USUAL", "Answer", "is_page", "is_passed_on", "is_proxy", "is_same_page"]
 
 USUAL = ("/healthz", "/health", "/readyz", "/actuator/health", "/ping", "/status")
-"""What is tried where nobody has written down a page, in this order."""
+"""The paths to try, in order, if no health check is configured."""
 _WORDS = (
     "health|healthz|healthcheck|health-check|health_check|ready|readyz|readiness|live|livez|liveness|alive|ping|"
     "status|up|heartbeat|check|checks|actuator|api|internal|system|admin|manage|management|info|version|v[0-9]"
@@ -15,36 +15,36 @@ _PAGE = re.compile(rf"(?:/|(?:/[_-]?(?:{_WORDS}))+/?)(?:\.html|\.php|\.json)?", 
 
 
 def is_page(path: str) -> bool:
-    """Whether ``path`` is made of the words of health pages alone.
+    """Check whether ``path`` consists only of words that are typical of health checks.
 
-    Others may be as good, but an address may also hold a secret: their owner writes them himself.
+    Other paths may work too, but they could contain a secret, so the user must configure them.
     """
     return _PAGE.fullmatch(path) is not None
 
 
 class Answer(NamedTuple):
-    """What a service answered to a GET."""
+    """A service's response to a GET request."""
 
     status: int
     leads_to: str = ""
-    """Where it sends whoever asks."""
+    """The target of a redirect."""
     server: str = ""
-    """Who says to have answered."""
+    """The Server header."""
     body: bytes = b""
     kind: str = ""
-    """Its media type, as the service names it."""
+    """The media type of the response."""
     is_file: bool = False
-    """Whether its headers are those of a static file."""
+    """Whether the headers are those of a static file."""
 
     @property
     def is_for_people(self) -> bool:
-        """Whether it is no mere data, which programs ask for."""
+        """Whether the response is a page or a redirect rather than API data."""
         is_data = self.kind.startswith("application/") and "xhtml" not in self.kind
         return bool(self.leads_to) or not is_data
 
 
 def is_same_page(one: Answer, other: Answer) -> bool:
-    """Whether people would take both for the same: a page may have another token each time."""
+    """Check whether two responses are the same page, even if it has a new token each time."""
     titles = [_TITLE.findall(it.body) for it in (one, other)]
     return one.status == other.status and (
         one.body == other.body or (bool(titles[0]) and titles[0] == titles[1])
@@ -68,17 +68,17 @@ _NUMBER = re.compile(rb"\d+(\.\d+)?")
 
 
 def is_passed_on(program: str, mine: Answer, behind: Answer) -> bool:
-    """Whether ``mine``, which ``program`` gave, is the answer of the service ``behind`` it.
+    """Check whether the response ``mine`` from ``program`` was proxied from the service ``behind``.
 
-    Both have the same text but for numbers, such as the time. Two services of one make have that too, but
-    then neither is a proxy, and the same server signs both.
+    The bodies must be equal except for numbers, such as the time. Two instances of one application
+    also match that way, but then neither is a proxy and both send the same Server header.
     """
     same = behind.status == mine.status and _unnumbered(behind) == _unnumbered(mine)
     return same and (is_proxy(program) or behind.server != mine.server)
 
 
 def is_proxy(program: str) -> bool:
-    """Check whether ``program`` is a web server or a proxy that usually stands in front of an application."""
+    """Check whether ``program`` is a web server or proxy that usually fronts an application."""
     return not _PROXIES.isdisjoint(re.split(r"[^a-z]+", program.lower()))
 
 

@@ -1,4 +1,4 @@
-"""What one look at a service tells, whoever runs it; or why it tells nothing (values)."""
+"""The result of polling a service's state from any orchestrator, and the error if that fails."""
 
 import msgspec
 
@@ -11,7 +11,7 @@ __all__ = ["Look", "Unreadable"]
 
 
 class Unreadable(Exception):
-    """The state of a service cannot be told now; says why, and the command that mends it."""
+    """A service's state cannot be read now. The error has the reason and a command that fixes it."""
 
     def __init__(self, why: str, mend: str = "") -> None:
         super().__init__(why)
@@ -19,46 +19,45 @@ class Unreadable(Exception):
 
 
 class Look(msgspec.Struct, frozen=True):
-    """What one look at a service told."""
+    """The state of a service at one poll."""
 
     alive: bool
     run: str = ""
-    """Names the run, the same at each look; empty where it is gone and nothing names it."""
+    """A stable ID of the process instance. Empty if the service is down and has no such ID."""
     pid: int = 0
-    """Its process; 0 where none is told."""
+    """The process ID, or 0 if unknown."""
     started_ms: int = 0
-    """Unix milliseconds; 0 where it is not told."""
+    """The start time in Unix milliseconds, or 0 if unknown."""
     release: str = ""
     exit: str = ""
-    """How the last run ended; empty while it runs."""
+    """How the last process exited. Empty while the service is running."""
     on_purpose: bool = False
-    """Whether somebody had it stopped: that is no fault."""
+    """Whether the service was stopped on purpose, which is not a fault."""
     restarts: int = 0
-    """How often its orchestrator has started it again by itself."""
+    """How often the orchestrator has restarted the service automatically."""
     last_exit: str = ""
-    """How the run before this one ended, where it was started again by itself."""
+    """How the previous process exited, if it was restarted automatically."""
     complaints: tuple[Complaint, ...] = ()
-    """What keeps its runs from working, where the orchestrator says so."""
+    """The orchestrator's findings on why the service does not work."""
     past: tuple[ReleaseChange, ...] = ()
-    """Earlier releases, the oldest first, where the orchestrator remembers them."""
+    """Earlier releases, oldest first, if the orchestrator keeps a history."""
     dials: tuple[Dial, ...] = ()
-    """What of it the orchestrator itself can turn while it runs."""
+    """The runtime parameters that the orchestrator itself can change."""
     phase: Phase = Phase.NONE
-    """What its orchestrator has under way with it."""
+    """The lifecycle phase that the orchestrator reports."""
     ended_ms: int = 0
-    """When the last run ended, in Unix milliseconds; 0 where it is not told."""
+    """When the last process exited, in Unix milliseconds, or 0 if unknown."""
     replaced_by: Who | None = None
-    """Who had the run before this one end, its orchestrator where it ended by itself; None where the count of
-    restarts tells."""
+    """Who replaced the previous process; the orchestrator if it exited by itself. None if this must be derived from the restart count."""
     replicas: int = 0
-    """Of how many runs the service shall consist; 0 where it is one."""
+    """The desired number of replicas, or 0 for a service that is a single process."""
     made: str = ""
-    """Names what was made for it, a container for instance: another one has other settings."""
+    """The ID of the created resource, such as a container. A new ID means new settings."""
     may_take_ms: int = 0
-    """How long its orchestrator lets this start take; 0 where it does not say."""
+    """How long the orchestrator allows the current start to take, or 0 if unknown."""
     speaks: str = ""
-    """Which of its runs has most to say, where each has a log of its own; empty where any will do."""
+    """The replica with the most informative log, if each has its own. Empty if any will do."""
     coming: ReleaseChange | None = None
-    """Another release that has runs beside the live one, and since when; it does not serve yet."""
+    """A release that is being rolled out beside the live one but does not serve yet."""
     hold: Hold = Hold.NONE
-    """Work of the orchestrator that forbids actions on the service now."""
+    """An operation of the orchestrator that currently forbids actions on the service."""

@@ -1,14 +1,14 @@
-"""A tool has printed what its reader did not expect: that ends one question, and no process (pure)."""
+"""Handling of unexpected tool output, which fails one query but not the process. No I/O."""
 
 import msgspec
 
 __all__ = ["MISREAD", "misread"]
 
 MISREAD = (msgspec.DecodeError, ValueError, LookupError, TypeError, RecursionError)
-"""What readers raise then."""
+"""The exceptions that parsers raise on unexpected output."""
 
 
 def misread(error: Exception) -> str:
-    """The same for people."""
+    """Return a human-readable message for a parse error."""
     why = f"it has no {error}" if isinstance(error, KeyError) else str(error)
     return f"what it prints cannot be read: {why}"

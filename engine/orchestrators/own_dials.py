@@ -1,6 +1,6 @@
-"""What of a service its owner lets be turned while it runs: which values, and commands of his own (pure).
+"""User-defined runtime parameters of a service, with their values and commands. No I/O.
 
-A dial stands below the resource that the service is bound to, whatever runs it.
+A parameter is configured under the service's resource, whichever orchestrator runs it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -28,21 +28,21 @@ __all__ = [
 ]
 
 TURNED = tuple(it for it in Knob if it is not Knob.INSTANCE)
-"""Which one of several runs is ill changes from hour to hour: no settings can name it beforehand."""
+"""The parameters that users can define. Replica removal is excluded, because settings cannot name the failing replica in advance."""
 VALUE = "{value}"
-"""Stands in ``turn`` where the value goes."""
+"""The placeholder for the new value in the ``turn`` command."""
 FULL = "full"
 MAX_OWN_DIALS = 8
-"""Of one service."""
+"""Maximum number of user-defined parameters per service."""
 Argv = Annotated[tuple[str, ...], msgspec.Meta(min_length=1, max_length=64)]
 Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
 
 
 def check_commands(commands: Mapping[str, Sequence[str]]) -> None:
-    """Refuse what can be seen to be wrong of commands, by field, without looking at any file.
+    """Validate commands, given by field name, as far as possible without reading any file.
 
     Raises:
-        ValueError: says what, and what to write.
+        ValueError: A command is invalid. The message gives the fix.
     """
     for field, argv in commands.items():
         if argv and not argv[0].startswith("/"):
@@ -52,23 +52,23 @@ def check_commands(commands: Mapping[str, Sequence[str]]) -> None:
 
 
 class OwnDial(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One thing that may be turned, each command a list of program and arguments; no shell."""
+    """A user-defined runtime parameter. Each command is an argument list and runs without a shell."""
 
     knob: Knob
-    """One of ``TURNED``."""
+    """The kind of parameter, one of ``TURNED``."""
     read: Argv
-    """Prints the value that stands; ``full`` behind it says that all that it allows is used."""
+    """Prints the current value, followed by ``full`` if the limit that it sets is used up."""
     turn: Argv
-    """Puts the value live that takes the place of ``{value}``."""
+    """Sets the value that is substituted for ``{value}``."""
     values: tuple[str | int, ...] = ()
-    """From the usual one on: a repair goes one step along them. Settings have none: they go back."""
+    """The allowed values, starting with the normal one. A fix moves one step along the list. A ``settings`` parameter has none, because it reverts to an earlier value."""
     caller: str = ""
-    """Whose way to the service it is, of a ``route``."""
+    """For a ``route`` parameter, the caller whose route it controls."""
     within_s: Seconds = 10.0
-    """So long it may take until the new value stands."""
+    """How long a new value may take to become active."""
 
     def __post_init__(self) -> None:
-        """Refuse what can be seen to be wrong without looking at any file."""
+        """Validate the parameter as far as possible without reading any file."""
         check_commands(self.commands)
         if not any(VALUE in word for word in self.turn[1:]):
             raise ValueError(f'turn has no "{VALUE}"; write it where the value goes')
@@ -91,59 +91,59 @@ class OwnDial(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def title(self) -> str:
-        """``admitted``, or ``route of front``."""
+        """The display name, such as ``admitted`` or ``route of front``."""
         return f"{self.knob} of {self.caller}" if self.caller else str(self.knob)
 
     @property
     def commands(self) -> dict[str, tuple[str, ...]]:
-        """Both, by field."""
+        """Both commands, by field name."""
         return {"read": self.read, "turn": self.turn}
 
     @property
     def steps(self) -> tuple[str, ...]:
-        """The values as words."""
+        """The allowed values as strings."""
         return tuple(map(str, self.values))
 
     def argv_for(self, value: str) -> tuple[str, ...]:
-        """What puts ``value`` live."""
+        """Return the command that sets ``value``."""
         return tuple(word.replace(VALUE, value) for word in self.turn)
 
     def allows(self, value: str, stood: "Sequence[Stood]") -> bool:
-        """Whether it may be turned to ``value``: one of its own, or one that stood before."""
+        """Check whether ``value`` is a configured value or one that the parameter had before."""
         known = value in self.steps or any(it.value == value for it in stood)
         return known and is_release(value)
 
 
 class Turnable(msgspec.Struct, frozen=True, kw_only=True):
-    """Whatever runs a service, its owner may know more that can be turned."""
+    """Base class for bindings, which can all have user-defined runtime parameters."""
 
     dial: tuple[OwnDial, ...] = ()
 
     def own_dial(self, knob: Knob, about: str) -> OwnDial | None:
-        """The owner's dial of this kind; None where he has none."""
+        """Return the user-defined parameter of this kind, or None."""
         return next((it for it in self.dial if (it.knob, it.caller) == (knob, about)), None)
 
 
 class Stood(msgspec.Struct, frozen=True):
-    """A value that a dial was seen to have."""
+    """A value that a runtime parameter was seen to have."""
 
     value: str
     since_ms: int
-    """Unix milliseconds; 0 for the first that was ever seen."""
+    """When the value was first seen, in Unix milliseconds. It is 0 for the initial value."""
 
 
 def after(stood: Sequence[Stood], value: str, now_ms: int) -> tuple[Stood, ...]:
-    """What is known to have stood once ``value`` was read, the newest last."""
+    """Return the history of values after reading ``value``, newest last."""
     if stood and stood[-1].value == value:
         return tuple(stood)
     return (*stood, Stood(value, now_ms if stood else 0))[-MAX_VALUES:]
 
 
 def value_in(printed: str) -> tuple[str, bool]:
-    """The value that ``read`` printed, and whether all that it allows is used.
+    """Parse the output of ``read``. Return the value and whether its limit is used up.
 
     Raises:
-        ValueError: it is none; says why.
+        ValueError: The output is not a valid value.
     """
     words = printed.split()
     if not words or len(words) > 2 or words[1:] not in ([], [FULL]):
@@ -154,7 +154,7 @@ def value_in(printed: str) -> tuple[str, bool]:
 
 
 def dial_in(own: OwnDial, stood: Sequence[Stood], *, is_full: bool) -> Dial:
-    """How a dial stands, and where a repair may turn it, after what was read last."""
+    """Return a parameter's current value and the values to which a fix may set it."""
     now = stood[-1]
     return Dial(
         own.knob,
@@ -167,24 +167,24 @@ def dial_in(own: OwnDial, stood: Sequence[Stood], *, is_full: bool) -> Dial:
 
 
 def _next(steps: Sequence[str], now: str) -> tuple[str, ...]:
-    """One step further; none from a value that somebody has chosen who knows of another one."""
+    """Return the next allowed value, or none if the current value is last or not in the list."""
     at = steps.index(now) + 1 if now in steps else len(steps)
     return tuple(steps[at : at + 1])
 
 
 def _earlier(stood: Sequence[Stood]) -> tuple[str, ...]:
-    """Values that stood before the present one ever did, the last one first.
+    """Return the values from before the current one first appeared, newest first.
 
-    After a way back the value that was left is the newest but one: to go "back" to it would put live
-    again what has just been found bad.
+    After a revert, the second-newest value is the bad one. Going "back" to it would apply it again,
+    so it is left out.
     """
     values = [it.value for it in stood]
     return tuple(dict.fromkeys(reversed(values[: values.index(values[-1])])))
 
 
 def replicas_dial(replicas: int, most: int) -> tuple[Dial, ...]:
-    """How many runs a service has, and one more as long as its owner lets it have ``most``."""
+    """Return the replica count as a parameter that may grow by one, up to ``most``."""
     if not most or not replicas:
-        return ()  # Whoever took it to zero wants none.
+        return ()  # Scaling is disabled, or the service was scaled to zero on purpose.
     more = (str(replicas + 1),) if replicas < most else ()
     return (Dial(Knob.REPLICAS, str(replicas), more),)

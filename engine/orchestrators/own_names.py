@@ -1,6 +1,6 @@
-"""What services call themselves in their telemetry, out of what they were told (pure).
+"""The names that services use in their telemetry, taken from their startup settings. No I/O.
 
-Of an environment nothing else gets into a file: this name is on every span that they send anyway.
+This is the only environment value that is written to a file. It is on every span anyway.
 """
 
 import re
@@ -16,15 +16,15 @@ _ATTRIBUTES = re.compile(
     r"(?:OTEL_RESOURCE_ATTRIBUTES|-Dotel\.resource\.attributes)=(?:.*,)?\s*service\.name=([^,]+)",
     re.DOTALL,
 )
-"""As OpenTelemetry specifies them for all SDKs; Java takes them as properties too."""
+"""The variables that OpenTelemetry specifies for all SDKs. Java also accepts them as properties."""
 
 
 def names_in(texts: Iterable[str]) -> tuple[str, ...]:
-    """The names in the variables and arguments ``texts``: a name of its own goes before an attribute."""
+    """Return the service names in ``texts``. An explicit name overrides a resource attribute."""
     told = tuple(texts)
     for form in (_NAME, _ATTRIBUTES):
         found = [one_line(unquote(it[1])) for text in told if (it := form.match(text))]
         if found:
-            # Kubernetes fills in what stands in $(…) when it starts a pod.
+            # Skip names with $(…), which Kubernetes expands only when it starts a pod.
             return tuple(dict.fromkeys(it for it in found if it and "$(" not in it))
     return ()

@@ -1,6 +1,7 @@
-"""The orchestrators, and the parts of each: modules of its folder, imported when they are needed (pure).
+"""The registry of orchestrators and their modules, which are imported on demand.
 
-Each folder beside this file that has all ``PARTS`` is one; ``CONTRIBUTING.md`` tells how to add another.
+Each package beside this file that has all ``PARTS`` is an orchestrator. ``CONTRIBUTING.md``
+explains how to add one.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -28,7 +29,7 @@ __all__ = [
 ]
 
 PARTS = ("binding", "find", "read", "change", "rights")
-"""A folder that lacks one is still being written, and in nobody's way."""
+"""The required modules. A package that lacks one counts as unfinished and is ignored."""
 _FIRST = ("supervisord", "systemd", "docker", "kubernetes")
 _FOLDERS = {
     folder.name
@@ -36,122 +37,123 @@ _FOLDERS = {
     if all((folder / f"{part}.py").is_file() for part in PARTS)
 }
 ORCHESTRATORS = (*_FIRST, *sorted(_FOLDERS - set(_FIRST)))
-"""Their folders, in the order in which ``connect`` tells of them."""
+"""The orchestrators' package names, in the order in which ``connect`` lists them."""
 
 
 class Finds(Protocol):
-    """``find.py``: which services there are."""
+    """The interface of ``find.py``, which discovers services."""
 
     def questions(
         self,
         where: Any,  # noqa: ANN401 -- a ``Where``, which knows all of us
         tell: "Callable[[Looked], None]",
     ) -> "list[Awaitable[Looked]]":
-        """What is asked; where nobody can be asked, ``tell`` hears at once why."""
+        """Return the discovery queries. If none is possible, pass the reason to ``tell`` at once."""
         ...
 
 
 class Source(Protocol):
-    """Tells the state of many services at once."""
+    """Reads the state of many services at once."""
 
     async def look(self, bindings: Mapping[str, Any], /) -> "dict[str, Look | Unreadable]":
-        """What it says of each now.
+        """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: it cannot be asked at all.
+            Unreadable: The orchestrator cannot be queried at all.
         """
         ...
 
 
 class Reads(Protocol):
-    """``read.py``: the state of services, of many at once or of each alone."""
+    """The interface of ``read.py``, which reads the state of services in batches or one by one."""
 
     def source(self, binding: Any) -> tuple[Source, Sequence[str]]:  # noqa: ANN401 -- of its own kind
-        """Who tells of all that are ``read_with`` this one, and a tool that speaks when anything changes."""
+        """Return the reader for all bindings with this one's ``read_with``, and a watch command."""
         ...
 
     async def look(self, binding: Any) -> "Look":  # noqa: ANN401 -- of its own kind
-        """What one look tells; for bindings that are read with no others.
+        """Return the current state of a binding that is not read in a batch.
 
         Raises:
-            Unreadable: nothing; says why, and what mends it.
+            Unreadable: The state cannot be read. The error has the reason and the fix.
         """
         ...
 
 
 class Changes(Protocol):
-    """``change.py``: carries actions out."""
+    """The interface of ``change.py``, which executes actions."""
 
     async def change(self, binding: Any, action: "Action", effect: "Effect") -> str:  # noqa: ANN401
-        """Carry ``action`` out; why that failed, empty when it did not.
+        """Execute ``action``. Return the failure reason, or an empty string on success.
 
         Raises:
-            Refused: nothing was changed; says why, and what a person can do.
-            Unreadable: the orchestrator does not answer.
+            Refused: Nothing was changed. The error has the reason and what an operator can do.
+            Unreadable: The orchestrator does not respond.
         """
         ...
 
     async def replicas(self, binding: Any) -> str:  # noqa: ANN401 -- of its own kind
-        """How many runs it has; for bindings with ``most_runs``."""
+        """Return the current number of replicas. Required for bindings with ``most_runs``."""
         ...
 
     async def scale(self, binding: Any, action: "Adjust", effect: "Effect") -> str:  # noqa: ANN401
-        """Give it another number of runs; why that failed, empty when it did not."""
+        """Change the number of replicas. Return the failure reason, or an empty string on success."""
         ...
 
 
 class Follows(Protocol):
-    """``logs.py``: the command that follows a log."""
+    """The interface of ``logs.py``, which builds the command that follows a log."""
 
     def follow(
         self,
         binding: Any,  # noqa: ANN401 -- of its own kind
         speaks: "Callable[[], str] | None" = None,
     ) -> "tuple[str, Callable[[int], Sequence[str]]]":
-        """What people call the log, and what follows it from a Unix second on; 0: from now on.
+        """Return the log's display name and a function that builds the command to follow it.
 
-        ``speaks`` names the run that has most to say now, as ``Look`` does; without one there is no command.
+        That function takes a start time in Unix seconds, where 0 means now. ``speaks`` returns the
+        replica to follow, as in ``Look``. If it names none, the command is empty.
         """
         ...
 
 
 class Needs(Protocol):
-    """``rights.py``: what has to be allowed, and nothing more."""
+    """The interface of ``rights.py``, which lists the minimal permissions."""
 
     def rights(self, bindings: Sequence[Any], user: str) -> "Iterable[Right]":
-        """What ``user``, who runs the actuator, needs for ``bindings``."""
+        """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``."""
         ...
 
 
 def binding_types(folder: str) -> "list[type[Bound]]":
-    """The classes in an orchestrator's ``binding.py`` whose tag is a ``type`` of ``[resources.NAME]``."""
+    """Return an orchestrator's binding classes. Their tags are the ``type`` in ``[resources.NAME]``."""
     module = _part(folder, "binding")
     own = [it for it in vars(module).values() if getattr(it, "__module__", "") == module.__name__]
     return [it for it in own if hasattr(it, "line_for") and it.__struct_config__.tag]
 
 
 def finds(folder: str) -> Finds:
-    """How the services of an orchestrator are found."""
+    """Return the module that discovers an orchestrator's services."""
     return cast(Finds, _part(folder, "find"))
 
 
 def reads(binding: "Bound") -> Reads:
-    """How the state of ``binding`` is read."""
+    """Return the module that reads the state of ``binding``."""
     return cast(Reads, _part(binding.folder, "read"))
 
 
 def changes(binding: "Bound") -> Changes:
-    """How ``binding`` is changed."""
+    """Return the module that executes actions on ``binding``."""
     return cast(Changes, _part(binding.folder, "change"))
 
 
 def follows(binding: "Bound") -> Follows:
-    """How the log of ``binding`` is followed."""
+    """Return the module that follows the log of ``binding``."""
     return cast(Follows, _part(binding.folder, "logs"))
 
 
 def needs(folder: str) -> Needs:
-    """What an orchestrator's services need."""
+    """Return the module that lists the permissions that an orchestrator's services need."""
     return cast(Needs, _part(folder, "rights"))
 
 

@@ -1,18 +1,18 @@
-"""One thing that the actuator's user has to be allowed (a value)."""
+"""The value type for a permission that the actuator's user needs."""
 
 import msgspec
 
 __all__ = ["ACCOUNT", "Right"]
 
 ACCOUNT = "incident-commander"
-"""By which rights are known where they are kept."""
+"""The name under which permissions are stored, such as that of a service account or a rule file."""
 
 
 class Right(msgspec.Struct, frozen=True):
-    """One thing to allow."""
+    """A permission to grant, with the configuration text that grants it."""
 
     what: str
-    """For people."""
+    """A human-readable description."""
     place: str
-    """The file where it goes, or the command that takes it; empty where it is a hint."""
+    """The file to write the text to, or the command to pipe it into. Empty if the text is only advice."""
     text: str

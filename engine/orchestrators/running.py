@@ -1,8 +1,9 @@
-"""Runs a service's own commands: no shell, a clean environment, a limit of time and of output.
+"""Execution of user-defined commands: no shell, a clean environment, time and output limits.
 
-A command that changes something writes nowhere, since the service that it leaves behind inherits its
-output: a pipe would hang us or end the service, and a file would grow. It also outlives us: ended half-way
-it could leave the service stopped.
+The output of a command that makes a change is discarded, because the service that it starts
+inherits that output. A pipe would block the actuator or kill the service, and a file would keep
+growing. Such a command also outlives the actuator, because interrupting it could leave the service
+stopped.
 """
 
 import asyncio
@@ -24,21 +25,21 @@ from engine.orchestrators.state_words import look_from_command, pid_in
 
 MAX_OUTPUT_BYTES = 16_384
 TO_END_S = 2.0
-"""Between asking a process group to end and ending it."""
+"""Time between SIGTERM and SIGKILL for a process group."""
 SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 log = structlog.get_logger()
 
 
 class TooLong(TimeoutError):
-    """The command did not end in time, and was ended with all that it had started."""
+    """A command timed out and was killed together with its process group."""
 
 
 async def look(binding: Command) -> Look:
-    """What the status command tells now.
+    """Run the status command and return the service's state.
 
     Raises:
-        Unreadable: it may not be run, took too long, or says nothing.
+        Unreadable: The command may not be run, timed out, or gave no usable result.
     """
     try:
         code, output = await hear(binding.status, binding.limits.status)
@@ -52,21 +53,21 @@ async def look(binding: Command) -> Look:
 
 
 async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:
-    """Run ``argv`` and return its exit code; ``begun`` hears its process id at once.
+    """Run ``argv`` and return its exit code. ``begun`` is called with its PID at once.
 
-    Whatever it leaves running when it ends goes on. When we are cancelled it goes on as well.
+    Processes that the command starts keep running. So does the command if this call is cancelled.
 
     Raises:
-        PermissionError: it is not safe to run, or may not be run.
-        TooLong: see there.
-        OSError: it cannot be started.
+        PermissionError: The command is unsafe or may not be run.
+        TooLong: The command timed out.
+        OSError: The command cannot be started.
     """
     process = _start(argv, subprocess.DEVNULL)
     begun(process.pid)
     try:
         in_time = await ended_within(process.pid, within_s)
     except asyncio.CancelledError:
-        # Nobody waits for it any more, and it must not stay as a zombie when it has ended.
+        # Reap the process in a thread, so that it does not become a zombie.
         threading.Thread(target=process.wait, name="command", daemon=True).start()
         raise
     if not in_time:
@@ -79,7 +80,7 @@ async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], No
 async def carry_out(
     service: str, argv: Sequence[str], within_s: float, begun: Callable[[int], None]
 ) -> str:
-    """Have ``argv`` change ``service``; why that failed, in one of a few phrases, empty when it did not."""
+    """Run ``argv`` to change ``service``. Return a short failure reason, or an empty string."""
     try:
         code = await change(argv, within_s, begun)
     except OSError as error:
@@ -92,7 +93,7 @@ async def carry_out(
 
 
 async def await_left_behind(service: str, pid: int, start: str, within_s: float) -> None:
-    """Let a command end that outlived the actuator which began it, or end it in time."""
+    """Wait for a command that outlived a previous actuator, and kill it after ``within_s``."""
     if pid and start_of(pid)[0] == start:
         log.warning("command_left_behind", service=service, pid=pid)
         if not await ended_within(pid, within_s):
@@ -100,12 +101,12 @@ async def await_left_behind(service: str, pid: int, start: str, within_s: float)
 
 
 async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
-    """The exit code of ``argv`` and the beginning of what it prints.
+    """Run ``argv`` and return its exit code and the beginning of its output.
 
     Raises:
-        PermissionError: it is not safe to run, or may not be run.
-        TooLong: see there.
-        OSError: it cannot be started.
+        PermissionError: The command is unsafe or may not be run.
+        TooLong: The command timed out.
+        OSError: The command cannot be started.
     """
     read, write = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     heard = bytearray()
@@ -126,7 +127,7 @@ async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
     finally:
         loop.remove_reader(read)
         os.close(read)
-        # It asks and starts nothing: what it may have left behind goes with it.
+        # A query command should start nothing, so kill any processes that it left behind.
         _signal_group(process.pid, signal.SIGKILL)
         process.wait()
     if not in_time:
@@ -135,7 +136,7 @@ async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
 
 
 def _take(read: int, heard: bytearray) -> None:
-    """Keep the beginning of what comes, and let the rest go by."""
+    """Read the available output, keeping the beginning and discarding the rest."""
     try:
         data = os.read(read, MAX_OUTPUT_BYTES)
     except BlockingIOError:
@@ -168,11 +169,11 @@ def _home() -> str:
         return "/"
 
 
-# --- processes ----------------------------------------------------------------------------------
+# --- Processes ------------------------------------------------------------------------------------
 
 
 async def ended_within(pid: int, within_s: float) -> bool:
-    """Whether a process ends in time, a child of ours or not."""
+    """Wait up to ``within_s`` for any process to exit, and return whether it did."""
     try:
         descriptor = os.pidfd_open(pid)
     except ProcessLookupError:
@@ -192,7 +193,7 @@ async def ended_within(pid: int, within_s: float) -> bool:
 
 
 async def end_group(leader: int) -> None:
-    """End a process group: politely, then for good."""
+    """Stop a process group with SIGTERM, and then with SIGKILL."""
     _signal_group(leader, signal.SIGTERM)
     await ended_within(leader, TO_END_S)
     _signal_group(leader, signal.SIGKILL)
@@ -202,14 +203,14 @@ def _signal_group(leader: int, number: int) -> None:
     try:
         os.killpg(leader, number)
     except (ProcessLookupError, PermissionError):
-        # Gone, or of another user since: sudo's children are not ours to end.
+        # The group is gone or now belongs to another user, as the children of sudo do.
         return
 
 
 def start_of(pid: int) -> tuple[str, int]:
-    """When a process started: as the kernel names it, the same at each look, and in Unix ms.
+    """Return a process's start time as a stable kernel identifier and in Unix milliseconds.
 
-    Empty and 0 where it is gone or out of sight.
+    Return an empty string and 0 if the process is gone or not visible.
     """
     try:
         ticks = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])

@@ -1,4 +1,4 @@
-"""What one look at a service tells, out of the words of its supervisor or of its owner (pure)."""
+"""Parsing of a service's state from supervisord or from a user's status command. No I/O."""
 
 import re
 import signal
@@ -9,9 +9,9 @@ from engine.orchestrators.look import Look, Unreadable
 
 MAX_RELEASE = 64
 _PID = re.compile(r"""(?ix) (?: \b | main\s?) pids?  ["']? \s* [:=(\#]? \s* ["']?  (\d{1,10}) \b""")
-"""``pid 1234``, ``MainPID=1234``, ``Main PID: 1234 (java)``, ``running, PID: 1234``."""
+"""Matches ``pid 1234``, ``MainPID=1234``, ``Main PID: 1234 (java)`` and ``running, PID: 1234``."""
 _PROCESS = re.compile(r"(?i)\brunning,?\s+process\s+(\d{1,10})\b")
-"""``start/running, process 1234``."""
+"""Matches ``start/running, process 1234``."""
 _ONLY_PID = re.compile(r"\d{1,10}")
 _RELEASE = re.compile(
     r"""(?im)^\s*["']?(?:release|version)["']?\s*[=:]\s*["']?([^\s"',]+)["']?,?\s*$"""
@@ -26,11 +26,11 @@ _PHASES = {
     "BACKOFF": Phase.RETRYING,
 }
 _SAID_OF_END = re.compile(r" (stopped|exited|gave up): (\S+)(?: \((.*)\))?")
-"""After it has given up, it starts nothing by itself: so somebody did."""
+"""Matches an exit in supervisord's log. After "gave up", any new start must be manual."""
 
 
 def pid_in(output: str) -> int:
-    """The process that a status command names; 0 where it names none."""
+    """Return the PID in the output of a status command, or 0 if there is none."""
     for line in output.splitlines():
         if _ONLY_PID.fullmatch(line.strip()):
             return int(line)
@@ -39,33 +39,34 @@ def pid_in(output: str) -> int:
 
 
 def release_in(output: str) -> str:
-    """The release in a line like ``release=1.4.2`` or ``version: 1.4.2``; empty where none is."""
+    """Return the release in a line like ``release=1.4.2`` or ``version: 1.4.2``, or an empty string."""
     found = _RELEASE.search(output)
     return found[1] if found and is_release(found[1]) else ""
 
 
 def is_release(word: str) -> bool:
-    """Whether ``word`` may name a release: it becomes an argument of a command."""
+    """Check whether ``word`` is a valid release name that is safe as a command argument."""
     return len(word) <= MAX_RELEASE and _ALLOWED.fullmatch(word) is not None
 
 
 def look_from_command(code: int, output: str, started: Mapping[int, tuple[str, int]]) -> Look:
-    """What a status command told by its exit code and by what it printed.
+    """Return a service's state from the exit code and output of its status command.
 
     Args:
-        code: as init scripts have it: 0 runs, 1 to 3 does not, all else says nothing.
-        output: what it printed.
-        started: by process, its start as the kernel names it, and in Unix milliseconds.
+        code: The exit code, as for init scripts: 0 is running, 1 to 3 is stopped, others are errors.
+        output: The command's output.
+        started: For each PID, the kernel's start identifier and the start time in Unix milliseconds.
 
     Raises:
-        Unreadable: the exit code says nothing.
+        Unreadable: The exit code indicates neither state.
     """
     if code in {1, 2, 3}:
         return Look(alive=False, exit="stopped")
     if code:
         raise Unreadable(f"the status command ended with {code}; 0 is running, 1 to 3 is stopped")
     pid, release = pid_in(output), release_in(output)
-    # Nothing starts it again by itself, so another run was somebody's wish; whose, nobody says.
+    # Nothing restarts the service automatically, so a new process was started on purpose by someone
+    # unknown.
     if not pid:
         said = f"says {output.strip()}"
         return Look(alive=True, run=said, release=release, replaced_by=Who.UNKNOWN)
@@ -75,10 +76,10 @@ def look_from_command(code: int, output: str, started: Mapping[int, tuple[str, i
 
 
 def look_from_supervisord(info: Mapping[str, object]) -> Look:
-    """What ``supervisor.getProcessInfo`` told.
+    """Return a service's state from the result of ``supervisor.getProcessInfo``.
 
     Raises:
-        Unreadable: supervisord itself does not know.
+        Unreadable: supervisord does not know the state.
     """
     state, pid, start = str(info.get("statename")), _int(info, "pid"), _int(info, "start")
     if state not in _UP | _DOWN:
@@ -88,7 +89,7 @@ def look_from_supervisord(info: Mapping[str, object]) -> Look:
     if state in _UP and pid:
         return Look(True, run, pid, start * 1_000, phase=phase)
     if state == "EXITED" and not info.get("spawnerr"):
-        phase = Phase.ENDED  # Of an exit code that it does not expect it says so there.
+        phase = Phase.ENDED  # supervisord reports an unexpected exit code in spawnerr.
     return Look(
         False,
         run,
@@ -102,9 +103,9 @@ def look_from_supervisord(info: Mapping[str, object]) -> Look:
 
 
 def end_before(pid: int, program: str, log: str) -> tuple[Who | None, str]:
-    """Who had the run end that ``pid`` has replaced, and how it did, as supervisord's own ``log`` has it.
+    """Return who ended the process that ``pid`` replaced, and how, from supervisord's ``log``.
 
-    Its answers say nothing of a run that has a successor; None where the log does not, either.
+    The API reports nothing about a replaced process. The first value is None if the log does not show it.
     """
     by: Who | None = None
     how = ""
@@ -120,7 +121,7 @@ def end_before(pid: int, program: str, log: str) -> tuple[Who | None, str]:
 
 
 def _in_our_words(ended: str) -> str:
-    """``terminated by SIGKILL; not expected`` as ``signal 9``."""
+    """Convert a text such as ``terminated by SIGKILL; not expected`` to ``signal 9``."""
     found = re.match(r"(?:exit status (\d+)|terminated by (SIG\w+))", ended)
     if found is None:
         return ""
@@ -131,14 +132,14 @@ def _in_our_words(ended: str) -> str:
 
 
 def _ended(info: Mapping[str, object]) -> str:
-    """How the last run ended. supervisord 4 says -1 for every signal, and not which it was."""
+    """Return how the last process exited. supervisord 4 reports -1 for every signal."""
     status, why = _int(info, "exitstatus"), str(info.get("spawnerr") or "")
     if status < -1:
         return f"signal {-status}"
     if status == -1:
         return "signal"
     if why and not status:
-        # It keeps no exit status of a run that was too short.
+        # supervisord keeps no exit status for a process that exited too quickly.
         return "exited too quickly" if why.startswith("Exited too quickly") else "could not start"
     return f"code {status}"
 

@@ -1,4 +1,4 @@
-"""Asks a user's tool on his behalf, and says in words how to mend what keeps it from answering (a shell)."""
+"""Discovery queries through the user's tools, with a suggested fix for each failure."""
 
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -13,35 +13,35 @@ _DENIED = ("permission denied", "forbidden", "unauthorized", "must be logged in"
 
 
 class Tool(NamedTuple):
-    """What is known of a tool without asking it."""
+    """Static facts about a command-line tool that discovery uses."""
 
     asks: str
-    """Whom it asks, as people are told of it."""
+    """The display name of the system that the tool queries."""
     name: str
     needed_by: Path
-    """A file of whoever needs it."""
+    """A file whose presence shows that this machine needs the tool."""
     package: str
     for_rights: str
-    """What mends a refusal …"""
+    """The command to suggest if permission is denied."""
     for_silence: str
-    """… and what tells why nobody answers."""
+    """The command to suggest if the server does not respond."""
 
 
 def missing(tool: Tool) -> Looked:
-    """There is no such tool; how to get it, where something here would need it."""
+    """Return the result for a missing tool, with an install command if this machine needs it."""
     mend = f"sudo apt-get install {tool.package}" if tool.needed_by.exists() else ""
     return Looked(tool.asks, False, f"there is no {tool.name} here", mend)
 
 
 async def answer_of(tool: Tool, *words: str) -> Answer | Looked:
-    """The answer, or in words why there is none."""
+    """Run the tool and return its output, or a discovery result that explains the failure."""
     try:
         answer = await ask(tool.name, *words)
     except FileNotFoundError:
         return missing(tool)
     except Silent as error:
         return Looked(tool.asks, False, str(error), tool.for_silence)
-    # kubectl lists what it may, and complains of the rest.
+    # kubectl lists what it is permitted to and reports errors for the rest.
     if not answer.code or answer.text.startswith("{"):
         return answer
     complaint = answer.complaint.lower()
@@ -53,7 +53,7 @@ async def answer_of(tool: Tool, *words: str) -> Answer | Looked:
 
 
 def json_of(text: str) -> Any:  # noqa: ANN401 -- as the tools print it
-    """What is printed there; None where that is no JSON."""
+    """Parse ``text`` as JSON, or return None if it is invalid."""
     try:
         return json_in(text)
     except ValueError:

@@ -1,7 +1,8 @@
-"""Runs the tools with which a person would look after an orchestrator: no shell, bounded, as its user set them up.
+"""Execution of orchestrator command-line tools, without a shell and with time and size limits.
 
-They bring contexts, tokens and login plugins along, so they get our whole environment. A tool that changes
-something outlives us when we end: cut off half-way it could leave a service stopped.
+The tools get the full environment, because they need the user's contexts, tokens and login plugins.
+A tool that makes a change outlives the actuator, because interrupting it could leave a service
+stopped.
 """
 
 import asyncio
@@ -22,15 +23,15 @@ from engine.printed import MAX_BYTES, objection_to
 
 MAX_WHY = 200
 PLAIN = {"LC_ALL": "C.UTF-8", "NO_COLOR": "1", "SYSTEMD_COLORS": "0", "DOCKER_CLI_HINTS": "false"}
-"""So that what is said can be read."""
+"""Environment variables that make the tools' output parseable."""
 
 
 class Refused(Exception):
-    """Nothing was changed, and nothing will be: says why, and what a person can do."""
+    """An action was refused and nothing was changed. The message has the reason and the next step."""
 
 
 class Said(msgspec.Struct, frozen=True):
-    """What a tool that has ended said."""
+    """The exit code and output of a tool that has finished."""
 
     code: int
     output: str
@@ -38,12 +39,12 @@ class Said(msgspec.Struct, frozen=True):
 
     @property
     def why(self) -> str:
-        """The line that says what went wrong, fit to be shown; empty when it went well."""
+        """A printable one-line error message, or an empty string on success."""
         if not self.code:
             return ""
         lines = [line.strip() for line in self.errors.splitlines() if line.strip()]
         lines.append(f"exit code {self.code}")
-        # Some tell of their progress before.
+        # Some tools print progress messages before the error.
         line = next((it for it in lines if it.lower().startswith("error")), lines[0])
         return "".join(letter if letter.isprintable() else " " for letter in line)[:MAX_WHY]
 
@@ -51,17 +52,21 @@ class Said(msgspec.Struct, frozen=True):
 async def run(
     argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
 ) -> Said:
-    """Run ``argv`` to its end; if it changes something, ``begun`` hears its process id, and it outlives us.
+    """Run ``argv`` to completion.
+
+    Pass ``begun`` for a command that makes a change. It is called with the PID, and the command
+    keeps running if this call is cancelled.
 
     Raises:
-        Unreadable: it is not installed, or does not end in time.
+        Unreadable: The tool is not installed or timed out.
     """
     with _in_memory() as output, _in_memory() as errors:
         process = _start(argv, output, errors)
         if begun is not None:
             begun(process.pid)
         else:
-            # The kernel stops it there. What changes something is not stopped half-way, and says little.
+            # Have the kernel limit a query's output. A command that makes a change prints little
+            # and must not be interrupted.
             with suppress(ProcessLookupError):
                 resource.prlimit(process.pid, resource.RLIMIT_FSIZE, (MAX_BYTES, MAX_BYTES))
         try:
@@ -69,7 +74,7 @@ async def run(
         except asyncio.CancelledError:
             if begun is None:
                 os.killpg(process.pid, signal.SIGKILL)
-            # Nobody waits for it any more, and it must not stay as a zombie when it has ended.
+            # Reap the process in a thread, so that it does not become a zombie.
             threading.Thread(target=process.wait, name="tool", daemon=True).start()
             raise
         if not in_time:
@@ -82,10 +87,10 @@ async def run(
 
 
 async def ask(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> str:
-    """What ``argv`` prints; ``mend`` is what a person would type to see why it fails.
+    """Run ``argv`` and return its output. ``mend`` is the command to suggest if it fails.
 
     Raises:
-        Unreadable: it is not installed, fails, or does not end in time.
+        Unreadable: The tool is not installed, failed or timed out.
     """
     said = await run(argv, within_s)
     if said.code:
@@ -94,8 +99,8 @@ async def ask(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> st
 
 
 def environment() -> dict[str, str]:
-    """Ours, and what makes a tool's words plain."""
-    # Who was started without a login still finds his own systemd there.
+    """Return this process's environment plus the variables that make tool output plain."""
+    # The default XDG_RUNTIME_DIR lets a process without a login session find the user's systemd.
     return {"XDG_RUNTIME_DIR": f"/run/user/{os.geteuid()}", **os.environ, **PLAIN}
 
 
@@ -116,7 +121,7 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
 
 
 def _in_memory() -> BinaryIO:
-    """A file without a place: unlike a pipe it never keeps anybody waiting, whoever ends first."""
+    """Return an anonymous in-memory file. Unlike a pipe, it never blocks either process."""
     return os.fdopen(os.memfd_create("said", os.MFD_CLOEXEC), "w+b")
 
 

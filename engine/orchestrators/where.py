@@ -1,4 +1,4 @@
-"""Where ``connect`` looks for services, as its user wants it (values)."""
+"""Value types for the options that tell ``connect`` where to discover services."""
 
 import msgspec
 
@@ -8,32 +8,32 @@ __all__ = ["PROMETHEUS", "TOOLS", "Context", "Where"]
 
 TOOLS = (*ORCHESTRATORS, "prometheus")
 PROMETHEUS = "http://127.0.0.1:9090"
-"""Where it listens unless told otherwise."""
+"""The default address of Prometheus."""
 
 
 class Context(msgspec.Struct, frozen=True):
-    """Where ``kubectl`` leads: named before it is used."""
+    """A ``kubectl`` context, which is shown to the user before it is used."""
 
     name: str
     namespace: str
     server: str
-    """Its host alone."""
+    """The host name of the API server."""
     user: str
     login: str = ""
-    """The command by which people log in, where the tool is known that gives their tokens."""
+    """The login command, if the context's credential plugin is known."""
 
     def __str__(self) -> str:
-        """For a question: all that tells one namespace from another."""
+        """Return the account and the namespace, for use in a prompt."""
         return f"{self.account}, namespace {self.namespace}"
 
     @property
     def account(self) -> str:
-        """All that tells one cluster from another, and as whom it is asked."""
+        """The context name, server and user, which identify the cluster and the login."""
         return f"{self.name} at {self.server} as {self.user or 'nobody'}"
 
 
 class Where(msgspec.Struct, frozen=True):
-    """Where to look; what is left out is looked for at its usual place."""
+    """Where to discover services. Omitted options use their default locations."""
 
     tools: tuple[str, ...] = TOOLS
     supervisord: tuple[str, ...] = ()
@@ -41,6 +41,6 @@ class Where(msgspec.Struct, frozen=True):
     docker_is_far: bool = False
     """Whether Docker is on another machine."""
     context: Context | None = None
-    """Of Kubernetes; it is not asked without one."""
+    """The Kubernetes context. Without one, Kubernetes is skipped."""
     namespaces: tuple[str, ...] = ()
-    """Of the cluster; all that may be read where none is named."""
+    """The Kubernetes namespaces to search. If empty, all readable ones are searched."""

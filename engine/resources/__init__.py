@@ -1,5 +1,5 @@
-"""Services that are restarted from this machine: by its supervisor, an orchestrator's tool, or their owner's commands.
+"""Services that this machine manages through a supervisor, an orchestrator or user commands.
 
-What they are bound to, how their state is read, and how they are changed. Only the actuator's process
-uses it; everybody else hears the state from the actuator (``engine.actuator.status_socket``).
+The package covers their bindings, reading their state and changing them. Only the actuator process
+uses it. Other processes get the state from the actuator (``engine.actuator.status_socket``).
 """

@@ -1,7 +1,7 @@
-"""What the hands on this machine remember on disk: each service's runs and values, and a mark for each action.
+"""The local executors' on-disk state: process instances, parameter values and action records.
 
-A mark is on disk before the effect and its outcome after it, so that nothing is done twice, whatever
-died in between. SQLite with synchronous=FULL, as in ``engine.actuator.journal``.
+An action's record is written before the action runs and its outcome afterwards, so nothing runs
+twice after a crash. SQLite runs with synchronous=FULL, as in ``engine.actuator.journal``.
 """
 
 import sqlite3
@@ -18,33 +18,33 @@ from engine.sqlite_files import disk_error_message, is_disk_error
 from engine.vocabulary import Adjust, Generation
 
 MAX_MARKS = 10_000
-"""The newest; a certificate is long over when its mark goes."""
+"""Number of recent records to keep. A certificate has long expired when its record is deleted."""
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """One action that was begun."""
+    """The record of an action that was started."""
 
     before: Generation | None
-    """The run that was live then, or the last one."""
+    """The process instance that was live when the action started, or else the last one."""
     was_alive: bool
     pid: int = 0
-    """The command that carries it out; 0 where there is none, or none yet."""
+    """The PID of the command that executes the action, or 0 if there is none yet."""
     start: str = ""
-    """When that process started, as the kernel names it."""
+    """The kernel's identifier for the start time of that process."""
     report: Report | None = None
-    """What came of it; None while nobody knows."""
+    """The outcome, or None while it is unknown."""
 
 
 class Lapse(msgspec.Struct, frozen=True):
-    """Something that was turned for a while, and goes back by itself."""
+    """A temporary parameter change that is reverted automatically."""
 
     turned: Adjust
     due_ms: int
-    """Unix milliseconds."""
+    """When to revert the change, in Unix milliseconds."""
 
 
 class Remembered(msgspec.Struct, frozen=True):
-    """One service."""
+    """The stored state of one service: its latest process instance and its release history."""
 
     run: KnownRun
     changes: tuple[ReleaseChange, ...]
@@ -68,13 +68,13 @@ CREATE TABLE IF NOT EXISTS lapses (
 
 
 class Memory:
-    """All of it in one file."""
+    """A SQLite file with the state of services, action records, parameter values and reverts."""
 
     def __init__(self, path: Path) -> None:
-        """Open the file at ``path``, making it if it is new.
+        """Open the store at ``path``, creating it if necessary.
 
         Raises:
-            Malformed: it is something else.
+            Malformed: The file is not such a store.
         """
         self.folder = path.parent
         try:
@@ -92,7 +92,7 @@ class Memory:
         self._db.close()
 
     def services(self) -> dict[str, Remembered]:
-        """What is known of each service; what an older program wrote otherwise is forgotten."""
+        """Return the stored state of each service, skipping rows in an older format."""
         found = {}
         for name, data in self._db.execute("SELECT name, remembered FROM services"):
             try:
@@ -102,20 +102,20 @@ class Memory:
         return found
 
     def remember(self, service: str, remembered: Remembered) -> None:
-        """Keep what is known of a service now."""
+        """Store the current state of a service."""
         self._db.execute(
             "INSERT OR REPLACE INTO services VALUES (?, ?)", (service, encode(remembered))
         )
 
     def mark(self, key: ActionKey) -> Mark | None:
-        """The mark of an action; None when it was never begun."""
+        """Return the record of an action, or None if it was never started."""
         found = self._db.execute(
             "SELECT mark FROM marks WHERE certificate=? AND step=? AND undo=?", _row(key)
         ).fetchone()
         return None if found is None else decode(found[0], Mark)
 
     def keep(self, key: ActionKey, mark: Mark) -> None:
-        """Have ``mark`` on the disk."""
+        """Store the record of an action."""
         self._db.execute(
             "INSERT INTO marks VALUES (?, ?, ?, ?)"
             " ON CONFLICT (certificate, step, undo) DO UPDATE SET mark=excluded.mark",
@@ -126,21 +126,21 @@ class Memory:
         )
 
     def stood(self, dial: tuple[str, str, str]) -> tuple[Stood, ...]:
-        """The values that a dial was seen to have; it is named by service, knob and whose it is."""
+        """Return the value history of a parameter, identified by service, kind and caller."""
         found = self._db.execute(
             "SELECT stood FROM dials WHERE service=? AND knob=? AND about=?", dial
         ).fetchone()
         try:
             return () if found is None else decode(found[0], tuple[Stood, ...])
         except Malformed:
-            return ()  # Another release wrote it otherwise.
+            return ()  # Another release stored it in a different format.
 
     def keep_stood(self, dial: tuple[str, str, str], stood: tuple[Stood, ...]) -> None:
-        """Keep which values a dial has had."""
+        """Store the value history of a parameter."""
         self._db.execute("INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)", (*dial, encode(stood)))
 
     def lapses(self) -> dict[ActionKey, Lapse]:
-        """What is turned for a while, by the action that did it."""
+        """Return the scheduled reverts, by the action that made the change."""
         found = {}
         for certificate, step, data in self._db.execute("SELECT * FROM lapses"):
             try:
@@ -150,7 +150,7 @@ class Memory:
         return found
 
     def keep_lapse(self, key: ActionKey, lapse: Lapse | None) -> None:
-        """Have it on the disk that something goes back; None once it has."""
+        """Store a scheduled revert, or delete it if ``lapse`` is None."""
         place = key.certificate, key.step
         if lapse is None:
             self._db.execute("DELETE FROM lapses WHERE certificate=? AND step=?", place)
@@ -161,7 +161,7 @@ class Memory:
 
 
 def name_of(key: ActionKey) -> str:
-    """What an orchestrator calls an action, where it can keep such a name."""
+    """Return the ID of an action, for orchestrators that can store one."""
     return f"{key.certificate.hex()[:40]}-{key.step}{'-undo' if key.undo else ''}"
 
 

@@ -1,4 +1,4 @@
-"""What each service of the manifest is restarted by, and in words what an action will run (pure)."""
+"""The resource bindings of services, and descriptions of what each action will run. No I/O."""
 
 import shlex
 from collections.abc import Mapping
@@ -39,30 +39,30 @@ __all__ = [
 
 if TYPE_CHECKING:
     LocalBinding = Bound
-    """All that ``[resources]`` takes beside AWS."""
+    """Any binding in ``[resources]`` that is not on AWS."""
 else:
-    # msgspec chooses by its tag among the members of a union.
+    # msgspec needs a union to select the class by its tag.
     LocalBinding = reduce(or_, (it for one in ORCHESTRATORS for it in binding_types(one)), Command)
 Binding = aws.Binding | LocalBinding
 
 
 def on_aws(resources: Mapping[str, Binding]) -> dict[str, aws.Binding]:
-    """Those services of ``resources`` that are on AWS."""
+    """Return the bindings in ``resources`` that are on AWS."""
     return {name: it for name, it in resources.items() if not isinstance(it, LocalBinding)}
 
 
 def on_this_machine(resources: Mapping[str, Binding]) -> dict[str, LocalBinding]:
-    """Those services of ``resources`` that the actuator reaches from its own machine."""
+    """Return the bindings in ``resources`` that the actuator manages from its own machine."""
     return {name: it for name, it in resources.items() if isinstance(it, LocalBinding)}
 
 
 def knows_releases(binding: LocalBinding) -> bool:
-    """Whether an earlier release of a service can be put live again."""
+    """Check whether a service can be rolled back to an earlier release."""
     return binding.knows_releases
 
 
 def action_by(binding: Binding, action: Action) -> str:
-    """What exactly will be done to the service of ``binding`` when ``action`` is carried out."""
+    """Return the exact command or operation that ``action`` runs for ``binding``."""
     if isinstance(binding, LocalBinding):
         return binding.line_for(action)
     if isinstance(action, RestartService):
@@ -71,16 +71,16 @@ def action_by(binding: Binding, action: Action) -> str:
 
 
 def grown_by(binding: LocalBinding) -> LocalBinding | None:
-    """Who gives a service more runs while it is flooded; None where its owner wants none."""
+    """Return ``binding`` if its service may be scaled under overload, else None."""
     return binding if binding.most_runs else None
 
 
 def turned_by(binding: Binding | None, action: Repair) -> str:
-    """What exactly turns something of the service of ``binding``; empty where nothing of ours does."""
+    """Return the exact command that sets a runtime parameter, or an empty string if none does."""
     if not isinstance(binding, LocalBinding) or not isinstance(action, Adjust):
         return ""
     if not is_release(action.old) or not is_release(action.new):
-        return ""  # Whoever proposed it wrote its values, and somebody may paste this.
+        return ""  # The values come from the proposer, and a user may paste this command.
     own = binding.own_dial(action.knob, action.about)
     if own is not None:
         return shlex.join(own.argv_for(action.new))

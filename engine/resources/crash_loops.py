@@ -1,8 +1,9 @@
-"""Tells a service that its orchestrator starts again and again from one that lives (pure).
+"""Detection of crash loops, in which an orchestrator keeps restarting a service. No I/O.
 
-Each try is a run of its own for a second. A plan names one run, and would be out of date before anybody has
-agreed to it: so all tries since the first count as that one, and as dead. How long an orchestrator pauses
-between them says nothing: Docker's pause grows to a minute, that of Kubernetes to five.
+Each retry is a new process instance that lives for about a second. A plan names one instance and
+would be outdated before the agents agreed on it, so all retries count as the first instance, and as
+down. The pause between retries is not a usable signal: Docker's grows to one minute and that of
+Kubernetes to five.
 """
 
 import msgspec
@@ -12,36 +13,36 @@ from engine.life import CLEAN, Phase, Who
 from engine.orchestrators.look import Look
 
 STEADY_MS = 10_000
-"""A run that has lived this long is no try any more. Docker counts its restarts from anew after the same time."""
+"""A process that lives this long counts as stable. Docker resets its backoff after the same time."""
 DECIDES_MS = 2_000
-"""Within this time an orchestrator that does so starts again what has ended, or says for when it has put that off."""
+"""Time within which an orchestrator restarts an exited process or reports a backoff."""
 UNSEEN_MS = 30_000
-"""Whoever has not looked for so long does not know how long runs have lived meanwhile."""
+"""After a longer gap between polls, it is unknown how long the processes lived meanwhile."""
 
 
 class Tries(msgspec.Struct, frozen=True):
-    """What is known of one service from look to look."""
+    """The crash-loop state of one service, carried from poll to poll."""
 
     first: Look
-    """The run that stands for all."""
+    """The process instance that represents all retries."""
     restarts: int
     risen_ms: tuple[int, ...] = ()
-    """Programs of others may still give it; nothing reads it."""
+    """Unused. It is kept because external programs may still pass it."""
     in_vain: int = 0
-    """How often its orchestrator has started it again since a run was last steady."""
+    """Number of automatic restarts since the service was last stable."""
     looked_ms: int = 0
 
     def is_loop(self, now_ms: int = 0) -> bool:
-        """Whether the orchestrator has restarted it more than once, and nothing came of it."""
+        """Check whether the service was restarted more than once without becoming stable."""
         return self.in_vain > 1
 
 
 def judge(known: Tries | None, seen: Look, now_ms: int) -> tuple[Tries, Look]:
-    """What is known after one more look, and that look as it has to be understood."""
+    """Return the updated crash-loop state, and ``seen`` marked as down if the service is looping."""
     if known is None or seen.restarts < known.restarts or seen.release != known.first.release:
         return Tries(seen, seen.restarts, looked_ms=now_ms), seen
     before = known.in_vain if now_ms - known.looked_ms <= UNSEEN_MS else 0
-    # Who ends well and is run again does what he shall: a queue's worker after so many jobs.
+    # A clean exit followed by a restart is normal, for example for a worker with a job limit.
     rose = seen.restarts - known.restarts if seen.last_exit != CLEAN else 0
     tries = Tries(known.first, seen.restarts, in_vain=before + rose, looked_ms=now_ms)
     if seen.alive and now_ms - seen.started_ms >= max(STEADY_MS, _paused_ms(seen)):
@@ -56,20 +57,21 @@ def judge(known: Tries | None, seen: Look, now_ms: int) -> tuple[Tries, Look]:
         pid=tries.first.pid,
         started_ms=tries.first.started_ms,
         exit=f"{how}, restarted {seen.restarts} times",
-        # While a try lives, or has just ended, the next one is still to come.
+        # While a retry is running or has just exited, another one is still to come.
         phase=Phase.RETRYING if seen.alive or now_ms - seen.ended_ms <= DECIDES_MS else seen.phase,
     )
 
 
 def _paused_ms(seen: Look) -> int:
-    """How long its orchestrator put this try off: whoever does not outlive that is still not trusted."""
+    """Return the backoff before this retry. The process must outlive it to count as stable."""
     return seen.started_ms - seen.ended_ms if seen.restarts and seen.ended_ms else 0
 
 
 def counted(before: Look | None, seen: Look) -> Look:
-    """A look at what supervisord runs, with the restarts that it does not count itself.
+    """Return a supervisord state with a restart count, which supervisord does not keep.
 
-    What it wrote of the end of the run before is read only while a run is new, and holds as long as that.
+    The previous exit is read from the log only while a process is new, so it is carried over for as
+    long as that process lives.
     """
     if before is None:
         return seen

@@ -1,4 +1,4 @@
-"""Reads what the owners of services let be turned, as it stands now (a shell)."""
+"""Polling of the current values of user-defined runtime parameters."""
 
 import asyncio
 import sqlite3
@@ -18,16 +18,16 @@ from engine.resources.bindings import LocalBinding
 __all__ = ["DialReader", "value_of"]
 
 LOOK_EVERY_S = 1.0
-"""As often as the state itself: what was changed is blamed by when it was."""
+"""The same as for service state, because diagnosis relies on when a value changed."""
 
 log = structlog.get_logger()
 
 
 class DialReader:
-    """How each dial of the services on this machine stands, and how it stood before."""
+    """Tracks the current and earlier values of the local services' runtime parameters."""
 
     def __init__(self, bindings: Mapping[str, LocalBinding], memory: Memory, clock: Clock) -> None:
-        """Go on with what ``memory`` has of earlier values."""
+        """Continue from the value history in ``memory``."""
         self._own = {name: it.dial for name, it in bindings.items() if it.dial}
         self._memory = memory
         self._clock = clock
@@ -36,7 +36,7 @@ class DialReader:
         self._why: dict[tuple[str, str, str], str] = {}
 
     async def run(self) -> None:
-        """Ask until cancelled, each service by itself."""
+        """Poll each service independently until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             for service in self._own:
                 tasks.create_task(self._watch(service))
@@ -45,31 +45,29 @@ class DialReader:
         while True:
             began_ns = self._clock.monotonic_ns()
             for own in self._own[service]:
-                with suppress(
-                    Unreadable
-                ):  # It is said once, and nothing is turned there meanwhile.
+                with suppress(Unreadable):  # Logged once. The parameter is not changed meanwhile.
                     await self.read(service, own)
             took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
-            # Who needs long to answer is not asked all the time.
+            # Poll a slow command less often.
             await asyncio.sleep(max(LOOK_EVERY_S - took_s, took_s))
 
     def of(self, service: str) -> tuple[Dial, ...]:
-        """The dials of ``service`` whose value could be told last."""
+        """Return the parameters of ``service`` whose latest read succeeded."""
         keys = (_key(service, own) for own in self._own.get(service, ()))
         return tuple(self._newest[it] for it in keys if it in self._newest)
 
     def stood(self, service: str, own: OwnDial) -> tuple[Stood, ...]:
-        """The values that a dial was seen to have, the newest last."""
+        """Return the values that a parameter was seen to have, newest last."""
         key = _key(service, own)
         if key not in self._stood:
             self._stood[key] = self._memory.stood(key)
         return self._stood[key]
 
     async def read(self, service: str, own: OwnDial) -> str:
-        """The value that stands now.
+        """Read and return a parameter's current value.
 
         Raises:
-            Unreadable: it cannot be told; says why.
+            Unreadable: The value cannot be read.
         """
         key = _key(service, own)
         try:
@@ -86,13 +84,13 @@ class DialReader:
             try:
                 self._memory.keep_stood(key, stood)
             except sqlite3.OperationalError as error:
-                # A full disk must not end the one who can still freeze everything.
+                # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", service=service, why=str(error))
         self._newest[key] = dial_in(own, stood, is_full=is_full)
         return value
 
     def _say(self, key: tuple[str, str, str], why: str, mend: str = "") -> None:
-        """Say once that a value cannot be told, and once that it can again."""
+        """Log once when a value becomes unreadable, and once when it is readable again."""
         if why != self._why.get(key, ""):
             self._why[key] = why
             service, knob, _ = key
@@ -103,10 +101,10 @@ class DialReader:
 
 
 async def value_of(own: OwnDial) -> tuple[str, bool]:
-    """The value that stands now, and whether all that it allows is used.
+    """Run a parameter's read command. Return the value and whether its limit is used up.
 
     Raises:
-        Unreadable: it cannot be told.
+        Unreadable: The value cannot be read.
     """
     by_hand = " ".join(own.read)
     try:

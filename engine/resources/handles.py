@@ -1,4 +1,4 @@
-"""What turns a dial, whoever's it is: a command of the service's owner, or its orchestrator (a shell)."""
+"""Handles that read and set a runtime parameter through user commands or the orchestrator."""
 
 from typing import Protocol
 
@@ -15,37 +15,37 @@ __all__ = ["Handle", "handle_of"]
 
 
 class Handle(Protocol):
-    """One dial of one service."""
+    """Access to one runtime parameter of one service."""
 
     @property
     def within_s(self) -> float:
-        """So long it may take until a new value stands."""
+        """How long a new value may take to become active."""
         ...
 
     async def read(self) -> str:
-        """The value that stands now.
+        """Return the current value.
 
         Raises:
-            Unreadable: it cannot be told.
+            Unreadable: The value cannot be read.
         """
         ...
 
     def allows(self, value: str) -> bool:
-        """Whether it may be turned to ``value`` at all."""
+        """Check whether the parameter may be set to ``value``."""
         ...
 
     async def turn(self, action: Adjust, effect: Effect) -> str:
-        """Turn it; why that failed, empty when it did not.
+        """Set the parameter. Return the failure reason, or an empty string on success.
 
         Raises:
-            Refused: nothing was changed; says why, and what a person can do.
-            Unreadable: the orchestrator does not answer.
+            Refused: Nothing was changed. The error has the reason and what an operator can do.
+            Unreadable: The orchestrator does not respond.
         """
         ...
 
 
 class ByCommand:
-    """A dial with commands of its owner's."""
+    """A runtime parameter that is read and set with user-defined commands."""
 
     def __init__(self, service: str, own: OwnDial, dials: DialReader) -> None:
         self.within_s = own.within_s
@@ -54,47 +54,47 @@ class ByCommand:
         self._dials = dials
 
     async def read(self) -> str:
-        """What the owner's command prints."""
+        """Return the value that the user's read command prints."""
         return await self._dials.read(self._service, self._own)
 
     def allows(self, value: str) -> bool:
-        """One of the values in the settings, or one that stood before."""
+        """Check whether ``value`` is a configured value or one that the parameter had before."""
         return self._own.allows(value, self._dials.stood(self._service, self._own))
 
     async def turn(self, action: Adjust, effect: Effect) -> str:
-        """Run the owner's command with the new value."""
+        """Run the user's command with the new value."""
         effect.begin()
         argv = self._own.argv_for(action.new)
         return await running.carry_out(self._service, argv, self.within_s, effect.begun)
 
 
 class ByOrchestrator:
-    """The number of a service's pods or containers."""
+    """The number of a service's pods or containers, as a runtime parameter."""
 
     within_s = 30.0
-    """For the number alone: whether a new one has come up is waited for before."""
+    """Covers only the change of the count. Scaling itself waits for the new replica to start."""
 
     def __init__(self, binding: LocalBinding) -> None:
         self._binding = binding
 
     async def read(self) -> str:
-        """What the orchestrator says."""
+        """Return the replica count that the orchestrator reports."""
         return await changes(self._binding).replicas(self._binding)
 
     def allows(self, value: str) -> bool:
-        """Up to what its owner lets it have, and never none."""
+        """Check whether ``value`` is between 1 and the configured maximum."""
         is_number = value.isascii() and value.isdecimal()
         return is_number and 1 <= int(value) <= self._binding.most_runs
 
     async def turn(self, action: Adjust, effect: Effect) -> str:
-        """One more or one fewer, if nobody else sets the number."""
+        """Add or remove one replica, unless another tool controls the count."""
         if abs(int(action.new) - int(action.old)) != 1:
             raise Refused("it gets one more at a time, and loses one at a time")
         return await changes(self._binding).scale(self._binding, action, effect)
 
 
 def handle_of(binding: LocalBinding, action: Adjust, dials: DialReader) -> Handle | None:
-    """What does ``action`` to the service of ``binding``; None where nothing of ours does."""
+    """Return the handle that executes ``action`` for ``binding``, or None if there is none."""
     own = binding.own_dial(action.knob, action.about)
     if own is not None:
         return ByCommand(action.service, own, dials)

@@ -1,4 +1,4 @@
-"""Detector of a package upgrade on this host, from the package manager's lock (a shell).
+"""Detection of a package upgrade on this host, from the package manager's lock.
 
 The lock is only inspected, never taken: taking it even for a moment could make an upgrade fail.
 """
@@ -22,15 +22,15 @@ MARKER_FILES = (Path("/var/lib/pacman/db.lck"),)
 MAX_UPGRADE_MS = 1_800_000
 """A lock that is held for longer is ignored: apt also holds it while it waits at a forgotten prompt."""
 LINGER_MS = 10_000
-"""An upgrade lasts this long after the lock was last seen: the services that it started are still coming up."""
+"""An upgrade counts as running for this long after the lock was last seen, while its services start."""
 CHECK_EVERY_MS = 3_000
 """Reading ``/proc/locks`` briefly blocks all locking on the host."""
 MAX_TABLE_BYTES = 4 << 20
-"""Of a table in ``/proc``: about 60,000 locks."""
+"""Read limit for a table in ``/proc``, which is about 60,000 locks."""
 
 
 class PackageUpgrades:
-    """The state of the package manager, across checks."""
+    """Tracks whether the package manager is running an upgrade."""
 
     def __init__(
         self, locks: Sequence[Path] = LOCK_FILES, markers: Sequence[Path] = MARKER_FILES

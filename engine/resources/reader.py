@@ -1,4 +1,4 @@
-"""The one reader of states: asks about each service once a second, however many want to know (a shell)."""
+"""The single poller of service state, which queries each service once a second for all clients."""
 
 import asyncio
 import sqlite3
@@ -31,17 +31,17 @@ __all__ = ["Reader", "look_at"]
 
 LOOK_EVERY_S = 1.0
 MAX_RUNS = 16
-"""Of each service, whose leftovers are looked for."""
+"""Number of past process instances per service that are checked for leftover processes."""
 UNSTEADY = 5
-"""Looks on end that each met another run: then what is printed names no run."""
+"""If this many consecutive polls each see a new instance ID, the status output does not identify instances."""
 LATE_MS = 2_000
-"""While an orchestrator takes longer to answer, the last known states are marked as unconfirmed."""
+"""If a poll takes longer, the last known states are marked as unconfirmed."""
 
 log = structlog.get_logger()
 
 
 class Reader:
-    """The state of each service that is run from this machine."""
+    """Polls and tracks the state of each service that is managed from this machine."""
 
     def __init__(
         self,
@@ -51,13 +51,14 @@ class Reader:
         look: Callable[[LocalBinding], Awaitable[Look]] = look_at,
         upgrades: PackageUpgrades | None = None,
     ) -> None:
-        """Go on with what ``memory`` has of runs and releases; ``look`` is for what is asked alone.
+        """Continue from the instances and releases in ``memory``.
 
-        Without ``upgrades`` the host's package manager is not watched.
+        ``look`` polls a service that is not read in a batch. Without ``upgrades``, the host's
+        package manager is not watched.
         """
         self._upgrades = upgrades
         self._asked_ms: dict[str, int] = {}
-        """By service: when the pending request to its orchestrator began, on the monotonic clock."""
+        """For each service, the monotonic time at which the pending orchestrator request began."""
         self._bindings = bindings
         self._memory = memory
         self._clock = clock
@@ -65,7 +66,7 @@ class Reader:
         self._known = memory.services()
         self._releases = Releases({name: it.changes for name, it in self._known.items()})
         self.dials = DialReader(bindings, memory, clock)
-        """What their owners let be turned."""
+        """The reader of user-defined runtime parameters."""
         self._newest: dict[str, ServiceStatus] = {}
         self._why: dict[str, str] = {}
         self._unsteady = dict.fromkeys(bindings, 0)
@@ -83,7 +84,7 @@ class Reader:
             self._one_at_a_time |= dict.fromkeys(source.bindings, asyncio.Lock())
 
     async def run(self) -> None:
-        """Ask until cancelled, each service or orchestrator at a moment of its own."""
+        """Poll until cancelled, with the polls of services and orchestrators staggered."""
         alone = [name for name in self._bindings if name not in self._source]
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.dials.run())
@@ -112,18 +113,18 @@ class Reader:
             began_ns = self._clock.monotonic_ns()
             await self.look(service)
             took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
-            # Who needs long to answer is not asked all the time.
+            # Poll a slow service less often.
             await asyncio.sleep(max(LOOK_EVERY_S - took_s, took_s))
 
     @property
     def status(self) -> ToldStatus:
-        """What the newest looks told; a service whose state could not be told is only named."""
+        """The results of the latest polls. An unreadable service is listed only with the reason."""
         known = (self._newest[it] for it in self._bindings if it in self._newest)
         services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
         return ToldStatus(services, {name: why for name, why in self._why.items() if why})
 
     def _life(self, status: ServiceStatus) -> Life | None:
-        """Return the life of a service with what has changed since its orchestrator last answered."""
+        """Return a service's lifecycle state, with its current hold and whether it is unconfirmed."""
         if status.life is None:
             return None
         now_ms = self._clock.monotonic_ns() // 1_000_000
@@ -141,30 +142,30 @@ class Reader:
         return self._holds.get(service, Hold.NONE)
 
     def current_hold(self, service: str) -> Hold:
-        """Return the work that forbids actions on ``service``, as of its latest look and the lock right now."""
+        """Return the operation that forbids actions on ``service``, rechecking the package lock."""
         return self._hold(service, fresh=True)
 
     def _dials(self, status: ServiceStatus) -> tuple[Dial, ...]:
-        """What its owner lets be turned, and what else its orchestrator can."""
+        """Return a service's user-defined parameters, followed by its orchestrator's other ones."""
         own = self.dials.of(status.name)
         taken = {(it.knob, it.about) for it in own}
         return (*own, *(it for it in status.dials if (it.knob, it.about) not in taken))
 
     def speaks(self, service: str) -> str:
-        """Which run of a service has most to say now, as its orchestrator names it; empty where any will do."""
+        """Return the replica with the most informative log, or an empty string if any will do."""
         return self._speaks.get(service, "")
 
     def has_run(self, service: str, release: str) -> bool:
-        """Whether ``release`` was seen live here, by this reader."""
+        """Check whether this reader has seen ``release`` live for ``service``."""
         return any(change.release == release for change in self._releases.changes(service))
 
     def runs_of(self, service: str) -> Sequence[PastRun]:
-        """The newest runs that had a process, the live one last."""
+        """Return the recent process instances that had a PID, with the live one last."""
         return tuple(self._runs[service])
 
     @contextmanager
     def acting_on(self, service: str) -> Generator[None]:
-        """Know that the swarm itself acts on ``service`` meanwhile: what ends or begins then is its doing."""
+        """Attribute any stop or start of ``service`` within this context to the swarm."""
         self._ours.add(service)
         try:
             yield
@@ -172,12 +173,12 @@ class Reader:
             self._ours.discard(service)
 
     def names_runs(self, service: str) -> bool:
-        """Whether another run of ``service`` would surely be told as another one."""
+        """Check whether different process instances of ``service`` can be told apart."""
         known = self._known.get(service)
         return known is None or known.run.is_named
 
     async def look(self, service: str) -> ServiceStatus | None:
-        """Ask anew; None when the state cannot be told. One question is under way at a time."""
+        """Poll ``service`` now. Return None if its state is unreadable. Polls never overlap."""
         async with self._one_at_a_time[service]:
             return self._take(service, await self._ask(service))
 
@@ -190,7 +191,7 @@ class Reader:
             return error
 
     def _take(self, service: str, seen: Look | Unreadable) -> ServiceStatus | None:
-        """Remember what a look has told; None when that was nothing."""
+        """Record the result of a poll and return the status, or None if the poll failed."""
         if isinstance(seen, Unreadable):
             self._newest.pop(service, None)
             self._say(service, str(seen), seen.mend)
@@ -216,7 +217,7 @@ class Reader:
         )
         for it in events:
             log.info("life", service=service, what=it.what, by=it.by, at_ms=it.at_ms)
-        # An upgrade that has just stopped the service must be known together with the stop.
+        # If an upgrade has just stopped the service, it must be reported together with the stop.
         hold = self._hold(service, fresh=bool(events))
         status = self._follow(service, self._bindings[service], seen)
         life = replace(self._courses[service].life, hold=hold)
@@ -224,9 +225,9 @@ class Reader:
         return status
 
     def _is_in_the_way(self, service: str) -> bool:
-        """Whether a service cannot come back by itself: supervisord leaves alone what a dead run has left behind.
+        """Check whether leftover processes keep a service from restarting by itself.
 
-        That holds its port, and each try fails for it.
+        supervisord does not kill them, so they hold the port and every retry fails.
         """
         return not self._bindings[service].ends_all and leftovers.are_there(self.runs_of(service))
 
@@ -243,7 +244,7 @@ class Reader:
             try:
                 self._memory.remember(service, remembered)
             except sqlite3.OperationalError as error:
-                # A full disk must not end the one who can still freeze everything.
+                # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", service=service, why=str(error))
         self._notice_unsteady(service, before.run if before else known, known)
         process = known.pid if known.alive and _is_here(binding, seen) else 0
@@ -258,7 +259,7 @@ class Reader:
         )
 
     def _notice_unsteady(self, service: str, before: KnownRun, now: KnownRun) -> None:
-        """Warn once of a status that prints something else each time, an uptime for instance."""
+        """Warn once about a status command whose output always changes, such as an uptime."""
         if now.is_named or not now.alive or not before.alive or now.run == before.run:
             self._unsteady[service] = 0
             return
@@ -268,7 +269,7 @@ class Reader:
             log.warning("status_names_no_run", service=service, remedy=remedy)
 
     def _say(self, service: str, why: str, mend: str = "") -> None:
-        """Say once that a state cannot be told, and once that it can again."""
+        """Log once when a state becomes unreadable, and once when it is readable again."""
         if why != self._why.get(service, ""):
             self._why[service] = why
             if why:
@@ -278,7 +279,7 @@ class Reader:
 
 
 def _is_here(binding: LocalBinding, seen: Look) -> bool:
-    """Whether the process that was told is one of this machine: Docker may be on another one."""
+    """Check whether the reported process runs on this machine. Docker may be remote."""
     if not binding.may_be_far:
         return True
     try:

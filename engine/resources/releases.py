@@ -1,4 +1,4 @@
-"""Which releases of each service were seen live, and since when (pure)."""
+"""The history of each service's live releases. No I/O."""
 
 from collections.abc import Mapping
 
@@ -10,21 +10,21 @@ MAX_CHANGES = 16
 
 
 class Releases:
-    """The changes of release, from the first look on.
+    """Tracks the release changes of each service from the first poll on.
 
-    Whoever runs a service says which release is live, and not which one was: that is kept here.
+    Orchestrators report the live release but often not the earlier ones, so those are kept here.
     """
 
     def __init__(self, known: Mapping[str, tuple[ReleaseChange, ...]] | None = None) -> None:
-        """Go on with what was ``known`` by service."""
+        """Continue from the ``known`` history of each service."""
         self._changes = dict(known or {})
 
     def changes(self, service: str) -> tuple[ReleaseChange, ...]:
-        """What is known of ``service``, the live release last."""
+        """Return the release history of ``service``, with the live release last."""
         return self._changes.get(service, ())
 
     def begin_with(self, service: str, past: tuple[ReleaseChange, ...]) -> None:
-        """Take what its orchestrator remembers of a service that is met for the first time."""
+        """Seed the history of a new service with the ``past`` releases from its orchestrator."""
         if past and not self.changes(service):
             new = [
                 it
@@ -36,7 +36,10 @@ class Releases:
     def status(
         self, service: str, run: Run | None, now_ms: int, ended: str = "stopped"
     ) -> ServiceStatus:
-        """The status of a service whose newest run is ``run``; ``ended`` says how, if it did."""
+        """Record the release of ``run``, the latest process instance, and return the service's status.
+
+        ``ended`` describes the exit if the process is not running.
+        """
         changes = self.changes(service)
         if run is None:
             return ServiceStatus(ServiceName(service), False, None, changes=changes)

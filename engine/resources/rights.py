@@ -1,4 +1,4 @@
-"""What the actuator's user has to be allowed for its services, and nothing more."""
+"""The minimal permissions that the actuator's user needs for its services."""
 
 from collections.abc import Mapping
 
@@ -13,7 +13,7 @@ __all__ = ["ACCOUNT", "Right", "polkit_rule", "rights_for", "role", "sudoers_lin
 
 
 def rights_for(resources: Mapping[str, Binding], user: str) -> list[Right]:
-    """What ``user``, who runs the actuator, needs for ``resources``."""
+    """Return the permissions that ``user``, who runs the actuator, needs for ``resources``."""
     bindings = [it for it in resources.values() if isinstance(it, Bound)]
     return [
         right

@@ -1,4 +1,4 @@
-"""Which run of a service a look has met, and the generation that a plan names it by (pure)."""
+"""Tracking of a service's process instances, and the IDs by which plans refer to them. No I/O."""
 
 import hashlib
 
@@ -9,11 +9,11 @@ from engine.resources.bindings import Command, LocalBinding, Supervisord
 from engine.vocabulary import Generation
 
 NUMBER_BYTES = 6
-"""Of a digest, that become a fencing number: 48 bits, below any wire limit, as on AWS."""
+"""Digest bytes in a fencing number. 48 bits fit every wire format, and the same is used on AWS."""
 
 
 class KnownRun(msgspec.Struct, frozen=True):
-    """The newest run of a service, kept while it lives and after it."""
+    """The latest process instance of a service, whether or not it is still running."""
 
     run: str = ""
     pid: int = 0
@@ -21,27 +21,29 @@ class KnownRun(msgspec.Struct, frozen=True):
     release: str = ""
     alive: bool = False
     count: int = 0
-    """Tells runs apart whose status prints the same: each that follows a stop is another one."""
+    """Distinguishes instances with identical status output. It increases after each stop."""
     bound: str = ""
-    """What the service was bound to when this run was first seen."""
+    """The identity of the service's binding when this instance was first seen."""
 
     @property
     def is_named(self) -> bool:
-        """Whether another run would have another name for sure."""
+        """Whether a different process instance is certain to have a different ID."""
         return not self.run.startswith("says ")
 
 
 def follow(known: KnownRun | None, look: Look, binding: LocalBinding, now_ms: int) -> KnownRun:
-    """What is known after one more look."""
+    """Return the latest known process instance, updated with a new poll."""
     last = known or KnownRun(bound=binding.identity)
     if not look.alive and (not look.started_ms or look.started_ms == last.started_ms):
         return msgspec.structs.replace(last, alive=False)
-    # Runs that end before a look meets them have no name and count as one: a plan stays valid meanwhile.
+    # Instances that exit between polls have no ID and count as one, so a plan stays valid
+    # meanwhile.
     same = known is not None and look.run == last.run and (last.alive or last.is_named)
-    # The process has just ended, or is out of sight: its start cannot be read, and it is no other run.
+    # The process has just exited or is not visible. Its start time is unreadable, but it is the
+    # same instance.
     same = same or (look.alive and not look.started_ms and 0 < look.pid == last.pid)
     if same:
-        # None is told while another one waits for the next start.
+        # No release is reported while a new one waits for the next start.
         release = look.release or last.release
         return msgspec.structs.replace(last, alive=look.alive, release=release)
     return KnownRun(
@@ -56,9 +58,9 @@ def follow(known: KnownRun | None, look: Look, binding: LocalBinding, now_ms: in
 
 
 def generation_of(known: KnownRun, binding: LocalBinding) -> Generation:
-    """What an action's precondition names; another one as soon as other commands are set.
+    """Return the instance ID that an action's precondition refers to.
 
-    So an approval of a plan for this run lapses when what would be run has changed since.
+    The ID changes with the binding, so an approval expires if the commands that would run have changed.
     """
     if isinstance(binding, Supervisord) and known.bound == binding.identity:
         number = known.pid

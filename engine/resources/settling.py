@@ -1,4 +1,4 @@
-"""Whether a service has become what an action wanted, and has stayed so for a moment."""
+"""Verification that a service has reached the state that an action intended and stays there."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -12,18 +12,18 @@ from engine.vocabulary import Generation, OutcomeKind
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """What has to live in the end."""
+    """The state that a service must reach after an action."""
 
     before: Generation | None
-    """The run that was to be replaced."""
+    """The process instance that the action replaces."""
     was_alive: bool
     release: str = ""
-    """The release that has to be live; empty where another run is enough."""
+    """The release that must be live. Empty if any new process instance is enough."""
     alike: bool = False
-    """Whether runs may look alike: then any will do, once another one had time to show."""
+    """Whether instances may be indistinguishable. If so, any live one counts after a waiting time."""
 
     def is_met_by(self, status: ServiceStatus | None, *, had_time: bool) -> bool:
-        """Whether ``status`` is what was wanted."""
+        """Check whether ``status`` is the expected state."""
         if status is None or not status.alive or status.generation is None:
             return False
         if self.release:
@@ -32,14 +32,14 @@ class Wanted(msgspec.Struct, frozen=True):
 
 
 class Settling(msgspec.Struct, frozen=True):
-    """How long is waited, in seconds."""
+    """The waiting times for verifying an action, in seconds."""
 
     stays_s: float = 1.0
-    """So long a run has to live before it counts."""
+    """How long a process instance must stay up to count."""
     within_s: float = 30.0
-    """For a new run after a command that went well."""
+    """How long to wait for a new instance after a successful command."""
     failed_s: float = 3.0
-    """And after one that did not: it may have done its work all the same."""
+    """How long to wait after a failed command, which may still have had its effect."""
     look_every_s: float = 0.25
 
     async def watch(
@@ -49,7 +49,10 @@ class Settling(msgspec.Struct, frozen=True):
         clock: Clock,
         failure: str,
     ) -> Report:
-        """Look until ``wanted`` is met for a while, or time is over; ``failure`` is what went wrong."""
+        """Poll until ``wanted`` has held for a while or the time is up, and return the report.
+
+        ``failure`` is the command's error, or empty if it succeeded.
+        """
         began_s = clock.monotonic_ns() / 1e9
         run, since_s = None, began_s
         while True:

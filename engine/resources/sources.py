@@ -1,6 +1,7 @@
-"""The state of services, read together where one question tells of many, and who changes them.
+"""Dispatch of state polls and actions to the orchestrator of each service.
 
-What one orchestrator runs is read together: a call a second for each service would cost more than all the rest.
+All services of one orchestrator are read in one query, because a call per service every second
+would cost more than everything else.
 """
 
 from collections.abc import Hashable, Mapping
@@ -18,7 +19,7 @@ __all__ = ["Source", "Together", "change", "look_at", "sources_of"]
 
 
 class Together:
-    """Services that are read in one go, and what says when that is due."""
+    """A group of services that are read in one query, with the watch that schedules its polls."""
 
     def __init__(self, source: Source, watch: EventStream) -> None:
         self.bindings: dict[str, LocalBinding] = {}
@@ -26,7 +27,7 @@ class Together:
         self._source = source
 
     async def look(self, *services: str) -> dict[str, Look | Unreadable]:
-        """What is said of ``services`` now, or why nothing is."""
+        """Return the current state of each of ``services``, or the error that prevented reading it."""
         try:
             return await self._source.look({name: self.bindings[name] for name in services})
         except Unreadable as error:
@@ -36,7 +37,7 @@ class Together:
 
 
 def sources_of(bindings: Mapping[str, LocalBinding]) -> list[Together]:
-    """Those of ``bindings`` that can be read together, by their orchestrators."""
+    """Group the ``bindings`` that can be read in one query."""
     found: dict[Hashable, Together] = {}
     for service, binding in bindings.items():
         key = binding.read_with
@@ -50,10 +51,10 @@ def sources_of(bindings: Mapping[str, LocalBinding]) -> list[Together]:
 
 
 async def look_at(binding: LocalBinding) -> Look:
-    """What one look at a service tells now.
+    """Return the current state of one service.
 
     Raises:
-        Unreadable: nothing; says why, and what mends it.
+        Unreadable: The state cannot be read. The error has the reason and the fix.
     """
     if isinstance(binding, Command):
         return await running.look(binding)
@@ -70,11 +71,11 @@ async def look_at(binding: LocalBinding) -> Look:
 
 
 async def change(binding: LocalBinding, action: Action, effect: Effect) -> str:
-    """Carry ``action`` out; why that failed, empty when it did not.
+    """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: nothing was changed; says why, and what a person can do.
-        Unreadable: the orchestrator does not answer.
+        Refused: Nothing was changed. The error has the reason and what an operator can do.
+        Unreadable: The orchestrator does not respond.
     """
     assert not isinstance(binding, Command), "it has commands of its own"
     return await changes(binding).change(binding, action, effect)

@@ -1,4 +1,4 @@
-"""The ``[resources]`` of a settings file: each mistake is one line with its place and remedy (pure)."""
+"""Validation of ``[resources]`` in the settings. Each error gives its location and fix. No I/O."""
 
 import shlex
 from collections.abc import Mapping, Sequence
@@ -19,10 +19,10 @@ _KINDS: dict[str, type[Binding]] = {str(it.__struct_config__.tag): it for it in 
 
 
 def read_resources(tables: object) -> dict[str, dict[str, object]]:
-    """The tables as ``msgspec.convert`` takes them, after each was found right.
+    """Validate the resource tables and return them in the form that ``msgspec.convert`` takes.
 
     Raises:
-        Malformed: one is wrong.
+        Malformed: A table is invalid.
     """
     if not isinstance(tables, Mapping):
         raise Malformed("resources is no table; write [resources.NAME] for each service")
@@ -47,7 +47,7 @@ def _checked(place: str, table: object) -> dict[str, object]:
 
 
 def _check_dials(place: str, rows: object) -> None:
-    """Say what is wrong with one dial by its place, before all of them are read with the rest."""
+    """Validate each runtime parameter separately, so that an error can name its position."""
     if not isinstance(rows, list) or not all(isinstance(it, Mapping) for it in rows):
         raise Malformed(f"{place}: dial is no list of tables; write [[{place}.dial]] for each")
     titles = []
@@ -88,7 +88,7 @@ def _refuse_unknown(
 
 
 def _refuse_lines(place: str, table: Mapping[str, object], fields: Sequence[str]) -> None:
-    """Say how a command is written that was written as for a shell."""
+    """Reject a command that is written as a shell string, and show the list form to use."""
     for field in fields:
         line = table.get(field)
         if isinstance(line, str):

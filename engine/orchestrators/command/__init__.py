@@ -1,1 +1,1 @@
-"""Services that their owner's commands run."""
+"""Services that are managed by user-defined commands."""

@@ -1,1 +1,1 @@
-"""Containers of Docker, and services of Compose."""
+"""Docker containers and Compose services."""

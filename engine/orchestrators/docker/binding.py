@@ -1,4 +1,4 @@
-"""A container, or a service of a Compose project, that a service is bound to (pure)."""
+"""Bindings of a service to a Docker container or a Compose service. No I/O."""
 
 import re
 import shlex
@@ -15,28 +15,28 @@ _PROJECT = re.compile(r"[a-z0-9][a-z0-9_-]{0,254}")
 
 
 class _Contained(Bound, frozen=True):
-    """All containers of one Docker are read together."""
+    """Base class for Docker and Compose bindings, whose state is read in one query."""
 
     may_be_far: ClassVar[bool] = True
 
     @property
     def read_with(self) -> str:
-        """The one Docker that the tool leads to."""
+        """A constant key, because the ``docker`` tool connects to a single daemon."""
         return "docker"
 
 
 class Docker(_Contained, frozen=True, forbid_unknown_fields=True, tag="docker"):
-    """A container of Docker, or of Podman behind the same tool."""
+    """A Docker container, or a Podman container that is managed through the ``docker`` tool."""
 
     container: str
-    """Its name."""
+    """The container's name."""
 
     def __post_init__(self) -> None:
-        """Refuse what cannot be a container's name."""
+        """Validate the container name."""
         check_name("container", self.container, _CONTAINER, "orders")
 
     def line_for(self, action: Action) -> str:
-        """By ``docker``."""
+        """Return the ``docker`` command for ``action``."""
         if isinstance(action, RestartService):
             return f"docker restart {self.container}"
         return 'nothing: Docker alone knows no releases; bind it as type = "compose"'
@@ -46,36 +46,36 @@ class Compose(_Contained, frozen=True, forbid_unknown_fields=True, tag="compose"
     """A service of a Compose project."""
 
     project: str
-    """As ``docker compose ls`` calls it."""
+    """The project name, as shown by ``docker compose ls``."""
     service: str
-    """As the Compose file calls it."""
+    """The service name in the Compose file."""
     most_replicas: MostReplicas = 0
 
     def __post_init__(self) -> None:
-        """Refuse what cannot be their names."""
+        """Validate the project and service names."""
         check_name("project", self.project, _PROJECT, "shop")
         check_name("service", self.service, _CONTAINER, "orders")
 
     @property
     def knows_releases(self) -> bool:
-        """By the images that are still here."""
+        """Always True: a rollback uses an earlier image that is still on the host."""
         return True
 
     @property
     def most_runs(self) -> int:
-        """Containers."""
+        """The maximum number of containers."""
         return self.most_replicas
 
     def line_for(self, action: Action) -> str:
-        """By ``docker compose``."""
+        """Return the ``docker compose`` command for ``action``."""
         if isinstance(action, RestartService):
-            # Who depends on it is restarted by an approval of his own.
+            # Restarting a dependent service needs its own approval.
             return f"docker compose -p {self.project} restart --no-deps {self.service}"
         release = shlex.quote(action.to_release)
         up = f"docker compose -p {self.project} up -d {self.service}"
         return f"{up} with its image pinned to {release}"
 
     def scale_line(self, action: Adjust) -> str:
-        """By ``docker compose``; what runs already is left as it is."""
+        """Return the ``docker compose`` command that scales without recreating running containers."""
         scale = f"--scale {self.service}={shlex.quote(action.new)} {self.service}"
         return f"docker compose -p {self.project} up -d --no-recreate {scale}"

@@ -1,4 +1,4 @@
-"""Containers of Docker and services of Compose, by ``docker``: restart, an earlier image, and their number."""
+"""Restart, rollback and scaling of Docker containers and Compose services with ``docker``."""
 
 import time
 from collections.abc import Sequence
@@ -17,17 +17,16 @@ from engine.vocabulary import Action, RestartService
 __all__ = ["change", "replicas", "restart", "scale"]
 
 RESTART_WITHIN_S = 120.0
-"""At least."""
 TO_STOP_S, TO_START_S = 10, 5
-"""Of each container, as they follow each other; its maker may have given it more time to stop."""
+"""Time to stop and to start each container. They restart in sequence, and a container may have a longer stop timeout."""
 
 
 async def change(binding: Docker | Compose, action: Action, effect: Effect) -> str:
-    """Carry ``action`` out; why that failed, empty when it did not.
+    """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: Docker does not answer.
+        Refused: The action was refused and nothing was changed.
+        Unreadable: Docker does not respond.
     """
     if isinstance(action, RestartService):
         return await restart(binding, effect)
@@ -37,11 +36,11 @@ async def change(binding: Docker | Compose, action: Action, effect: Effect) -> s
 
 
 async def restart(binding: Docker | Compose, effect: Effect) -> str:
-    """Restart its containers; why that failed, empty when it did not.
+    """Restart the service's containers. Return the failure reason, or an empty string.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: Docker does not answer.
+        Refused: The restart was refused and nothing was changed.
+        Unreadable: Docker does not respond.
     """
     containers = await containers_of(binding)
     # "docker restart" ignores depends_on: it would start a container in the middle of a migration.
@@ -56,13 +55,13 @@ async def restart(binding: Docker | Compose, effect: Effect) -> str:
             why = "others use its network, and would lose it; restart them together"
             raise Refused(f"{why}: docker restart {names}")
     effect.begin()
-    # By id: what has been made anew meanwhile is another run, and is left alone.
+    # Restart by ID, so that a container that was recreated meanwhile is left alone.
     argv = ("docker", "restart", *(it.id for it in meant))
     return (await tools.run(argv, restart_within_s(meant), effect.begun)).why
 
 
 def restart_within_s(containers: Sequence[Container]) -> float:
-    """How long it may take to restart ``containers`` one after another."""
+    """Return the timeout for restarting ``containers`` one after another."""
     stops_s = (it.config.stop_timeout for it in containers)
     needs_s = sum((TO_STOP_S if it is None else it) + TO_START_S for it in stops_s)
     return max(RESTART_WITHIN_S, float(needs_s))

@@ -1,4 +1,4 @@
-"""Asks Docker what it runs, by the user's own tool (a shell)."""
+"""Discovery of containers with the user's ``docker`` tool."""
 
 import os
 import time
@@ -25,9 +25,9 @@ __all__ = ["docker_address", "docker_host", "look_at_docker", "questions"]
 
 USUAL = "unix:///var/run/docker.sock"
 MOST = 512
-"""Containers that are looked at, as a fleet has so many services at most."""
+"""Maximum number of containers to inspect, which is the maximum size of a fleet."""
 MAX_SOCKETS = 10_000
-"""Rows of one socket table; the kernel lists listening TCP sockets first."""
+"""Maximum rows to read from a socket table. The kernel lists listening TCP sockets first."""
 OPENS_PORT_MS = 60_000
 """A younger container may be a database that has yet to open its port."""
 _TCP_LISTEN, _UNIX_LISTEN = "0A", "00010000"
@@ -44,12 +44,15 @@ DOCKER = Tool(
 
 
 def questions(where: Where, _tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
-    """One for all containers."""
+    """Return the discovery queries: a single one for all containers."""
     return [look_at_docker(is_far=where.docker_is_far)]
 
 
 async def docker_host() -> str | None:
-    """The machine whose Docker is meant, empty for this one; None without the tool. Asks no server."""
+    """Return the host name of the Docker daemon, without contacting it.
+
+    Return an empty string for this machine, and None if ``docker`` is not installed.
+    """
     try:
         address = await docker_address()
     except FileNotFoundError:
@@ -59,10 +62,12 @@ async def docker_host() -> str | None:
 
 
 async def docker_address() -> str:
-    """Where the tool leads by its context or ``DOCKER_HOST``: rootless Docker has a socket of its own.
+    """Return the daemon's address from the Docker context or ``DOCKER_HOST``.
+
+    It is not always the default, because rootless Docker has its own socket.
 
     Raises:
-        FileNotFoundError: there is no such tool.
+        FileNotFoundError: ``docker`` is not installed.
     """
     try:
         answer = await ask("docker", "context", "inspect")
@@ -72,7 +77,7 @@ async def docker_address() -> str:
 
 
 async def look_at_docker(*, is_far: bool = False) -> Looked:
-    """The containers that Docker has; of a Docker on another machine neither processes nor ports."""
+    """Discover Docker's containers. For a remote daemon, process IDs and ports are left out."""
     known = await answer_of(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
     if isinstance(known, Looked):
         if known.mend != DOCKER.for_silence:
@@ -101,7 +106,7 @@ async def look_at_docker(*, is_far: bool = False) -> Looked:
 
 
 def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
-    """Return, by ID, whether a container accepts connections; only for those where this host can see it."""
+    """Return, by ID, whether each container accepts connections, where this host can see that."""
     found = {}
     for container in containers:
         state = container.get("State", {})
@@ -134,7 +139,7 @@ def _sockets(pid: int, table: str) -> list[list[str]]:
 
 
 def _is_here(container: dict[str, Any]) -> bool:
-    """Whether its process is the one of that number here: Docker may live in a virtual machine."""
+    """Check whether the container's PID belongs to it on this host. Docker may run in a VM."""
     pid, name = container.get("State", {}).get("Pid"), str(container.get("Id") or "")
     try:
         return bool(name) and name in Path(f"/proc/{pid}/cgroup").read_text(errors="replace")

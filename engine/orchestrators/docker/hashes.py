@@ -1,8 +1,9 @@
-"""Whether a container still is what its Compose files say, by the hash that Compose has written on it (pure).
+"""Computation of Compose's config hash, which shows whether a container matches its files. No I/O.
 
-``config --hash`` leaves out what ``up`` looks up before it makes a container: the values of an ``env_file``, and the
-containers of services whose network, volumes or processes are shared. ``config --format json`` has the values, so that is
-hashed here as ``up`` does it. Where any form matches, nothing was changed for sure.
+``config --hash`` omits what ``up`` resolves before it creates a container: the values of an
+``env_file``, and the containers whose network, volumes or processes are shared. ``config --format
+json`` has those values, so its output is hashed here the way ``up`` does it. If any variant
+matches, the definition is unchanged.
 """
 
 import hashlib
@@ -16,13 +17,16 @@ __all__ = ["hashes_of"]
 
 _LEFT_OUT = {"build", "env_file", "pull_policy", "scale"}
 _ONCE_COUNTED = ("depends_on", "profiles")
-"""Left out by newer versions only."""
+"""Keys that only newer versions of Compose leave out of the hash."""
 _SHARED = ("network_mode", "ipc", "pid")
 _AS_GO_WRITES = {"&": b"\\u0026", "<": b"\\u003c", ">": b"\\u003e", "\u2028": b"\\u2028", "\u2029": b"\\u2029"}  # fmt: skip
 
 
 def hashes_of(definition: Mapping[str, Any], containers: Mapping[str, str]) -> Iterator[str]:
-    """The hashes that versions of Compose give to a service; ``containers`` are ids by service."""
+    """Yield the hashes that different Compose versions compute for a service.
+
+    ``containers`` maps service names to container IDs.
+    """
     whole = {key: value for key, value in definition.items() if key not in _LEFT_OUT}
     if isinstance(whole.get("deploy"), dict):
         whole["deploy"] = {key: it for key, it in whole["deploy"].items() if key != "replicas"}
@@ -38,7 +42,7 @@ def hashes_of(definition: Mapping[str, Any], containers: Mapping[str, str]) -> I
 
 
 def _source(volumes: str, containers: Mapping[str, str]) -> str:
-    """``db:ro``, or ``container:db:ro``, as a container."""
+    """Return the container that a ``volumes_from`` entry (``db:ro``, ``container:db:ro``) names."""
     first, *rest = volumes.split(":")
     return rest[0] if first == "container" and rest else containers.get(first, first)
 

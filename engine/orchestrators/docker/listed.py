@@ -1,4 +1,4 @@
-"""Services out of what ``docker inspect`` prints: containers, and the services of Compose (pure)."""
+"""Conversion of ``docker inspect`` output to discovered services. No I/O."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -14,21 +14,21 @@ from engine.orchestrators.own_names import names_in
 __all__ = ["OWN", "services"]
 
 OURS = "incident-commander"
-"""The project that ``main.py connect --keep`` makes: nobody watches himself."""
+"""The Compose project that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
 OWN = "incident-commander.own"
-"""The label of our image, and so of each container of it."""
+"""The label on Incident Commander's own image and therefore on its containers."""
 COMPOSE = "com.docker.compose."
 _OF_KUBERNETES = "io.kubernetes.container.name"
 _ENDED = ("exited", "stopped")
-"""By Docker, and by Podman."""
+"""Docker's and Podman's status for a container that has exited."""
 _URL = re.compile(r"https?://(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\]):?(\d*)(/[^\s\"'|;&)]*)?")
-"""Of a health check."""
+"""Matches a local URL in a health check command."""
 
 
 _TOOL_IMAGE = re.compile(
     r"backup|dump|exporter|admin|commander|express|insight|\b(?:ui|cli|client)\b"
 )
-"""In the name of an image: a tool for a database, and not the database."""
+"""Words in an image name that indicate a database tool rather than the database itself."""
 _CLIENT_COMMAND = re.compile(
     r"\b(?:\w*dump(?:all)?|pg_basebackup|psql|(?:redis|valkey)-cli|mongosh|crond?|sleep infinity)\b"
 )
@@ -42,9 +42,9 @@ _ROUTED_NAME = re.compile(r"(?:^|[`\", ]|://)([a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)
 def services(
     inspected: Iterable[Mapping[str, Any]], listens: Mapping[str, bool] | None = None
 ) -> tuple[Found, ...]:
-    """One for each container that shall run, and one for all containers of a Compose service.
+    """Return one service for each standalone container and one for each Compose service.
 
-    ``listens`` has, by container ID, whether it accepts connections, where that could be seen.
+    ``listens`` maps container IDs to whether they accept connections, where that is known.
     """
     found: dict[tuple[str, str], Found] = {}
     routed: list[str] = []
@@ -54,7 +54,9 @@ def services(
             labels.get(f"{COMPOSE}project") == OURS
             or OWN in labels
             or _OF_KUBERNETES in labels
-            or container.get("IsInfra")  # Of a pod of Podman's, which it only holds together.
+            or container.get(
+                "IsInfra"
+            )  # Podman's infra container, which only holds a pod's namespaces.
             or labels.get(f"{COMPOSE}oneoff") == "True"
             or _is_done(container)
         ):
@@ -62,7 +64,7 @@ def services(
         service = _service(container, labels, (listens or {}).get(str(container.get("Id"))))
         routed += _routed_names(labels)
         key = (service.place, service.name)
-        # Of several copies the one that runs is shown.
+        # Among several replicas, prefer one that is running.
         if key not in found or (found[key].state and not service.state):
             found[key] = service
     sites = tuple(dict.fromkeys(routed))[:MAX_ROUTED_NAMES]
@@ -86,7 +88,7 @@ def _of(container: Mapping[str, Any], *way: str) -> Any:  # noqa: ANN401 -- as D
 
 
 def _is_done(container: Mapping[str, Any]) -> bool:
-    """Whether it was a job: it ended well, and nobody wants it back."""
+    """Check whether a container is a finished job: it exited with 0 and has no restart policy."""
     policy = _of(container, "HostConfig", "RestartPolicy", "Name") or "no"
     ended = _of(container, "State", "Status") in {*_ENDED, "created"}
     return ended and policy == "no" and not _of(container, "State", "ExitCode")
@@ -109,7 +111,7 @@ def _service(
     config = container.get("Config") or {}
     texts = [str(it) for it in config.get("Env") or ()]
     for words in (config.get("Cmd"), config.get("Entrypoint")):
-        # Podman's earlier versions print one line.
+        # Older versions of Podman print a single string instead of a list.
         texts += words.split() if isinstance(words, str) else map(str, words or ())
     published = _published(container)
     waited = str(labels.get(f"{COMPOSE}depends_on") or "")
@@ -131,7 +133,7 @@ def _service(
 
 
 def _program(config: Mapping[str, Any], listens: bool | None) -> str:
-    """Return the name of the image; empty where that names a database which the container does not run.
+    """Return the image name, or an empty string for a database image that runs no database.
 
     Backup jobs often use the database's image for its client programs.
     """
@@ -149,14 +151,14 @@ def _state(state: Mapping[str, Any]) -> str:
         health = _of(state, "Health", "Status")
         return "unhealthy" if health == "unhealthy" else ""
     code = state.get("ExitCode")
-    # Memory may have run out for another process of the container than its first.
+    # The OOM killer may have hit a process other than the container's main one.
     if state.get("OOMKilled") and code == OUT_OF_MEMORY:
         return "down (out of memory)"
     return f"down (code {code})" if status in _ENDED else str(status)
 
 
 def _published(container: Mapping[str, Any]) -> dict[int, int]:
-    """By port of the container, the port of this machine."""
+    """Return the published host port for each TCP port of the container."""
     ports = _of(container, "NetworkSettings", "Ports") or {}
     found = {}
     for inside, bindings in ports.items():
@@ -168,7 +170,7 @@ def _published(container: Mapping[str, Any]) -> dict[int, int]:
 
 
 def _pages(test: Iterable[str], published: Mapping[int, int]) -> tuple[str, ...]:
-    """The pages that a health check asks for, where this machine can ask for them too."""
+    """Return the URLs of a container's health check that this machine can also reach."""
     found = []
     for port, path in _URL.findall(" ".join(map(str, test))):
         outside = published.get(int(port or 80))

@@ -1,4 +1,4 @@
-"""The logs of containers, by ``docker`` (pure)."""
+"""The ``docker`` commands that follow container logs. No I/O."""
 
 from collections.abc import Callable, Sequence
 
@@ -10,7 +10,7 @@ __all__ = ["docker_logs", "follow"]
 def follow(
     binding: Docker | Compose, _speaks: Callable[[], str] | None = None
 ) -> tuple[str, Callable[[int], Sequence[str]]]:
-    """One process for each service."""
+    """Return the name of a service's log and a function that builds the command to follow it."""
     if isinstance(binding, Docker):
         return f"of container {binding.container}", docker_logs(binding.container)
     asked = ("compose", f"--project-name={binding.project}", binding.service)
@@ -18,7 +18,10 @@ def follow(
 
 
 def docker_logs(*container: str) -> Callable[[int], Sequence[str]]:
-    """Follows a container by name; what Compose runs by ``compose``, ``--project-name=X`` and service."""
+    """Return a function that builds the ``docker logs`` command for a start time.
+
+    Pass a container name, or ``compose``, ``--project-name=X`` and a service name.
+    """
     *before, name = container
 
     def argv(since_s: int) -> Sequence[str]:

@@ -1,4 +1,7 @@
-"""How a service of Compose is kept on an earlier image: one more file beside its owner's, which stay as they are (pure)."""
+"""Pinning of Compose services to earlier images through an override file. No I/O.
+
+The user's own Compose files are never changed.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -15,11 +18,11 @@ FOLDER = "com.docker.compose.project.working_dir"
 ENVIRONMENT = "com.docker.compose.project.environment_file"
 HASH = "com.docker.compose.config-hash"
 ALL = ("--profile", "*")
-"""A service that is started by its name alone is one of a profile that is not active."""
+"""Enables all profiles, because a service that was started by name may be in an inactive one."""
 
 
 class Pin(msgspec.Struct, frozen=True):
-    """What that file says of one service."""
+    """The override file's entry for one service."""
 
     image: str
     labels: dict[str, str]
@@ -27,13 +30,13 @@ class Pin(msgspec.Struct, frozen=True):
 
 
 class Port(msgspec.Struct, frozen=True):
-    """Where a service can be reached from outside: one port, or ``8000-8010`` for several containers."""
+    """A published port, or a range such as ``8000-8010`` for several containers."""
 
     published: str | int = ""
 
 
 class Definition(msgspec.Struct, frozen=True):
-    """A service as ``docker compose config`` tells it."""
+    """A service in the output of ``docker compose config``."""
 
     image: str = ""
     depends_on: dict[str, object] = {}
@@ -43,7 +46,7 @@ class Definition(msgspec.Struct, frozen=True):
 
     @property
     def is_alone(self) -> str:
-        """What only one container of it can have; empty where there may be several."""
+        """The resource that prevents a second container, or an empty string if the service can scale."""
         if self.container_name:
             return f"the name {self.container_name}"
         if self.network_mode == "host" or self.network_mode.startswith(("service:", "container:")):
@@ -53,12 +56,12 @@ class Definition(msgspec.Struct, frozen=True):
 
 
 class Project(msgspec.Struct, frozen=True):
-    """What ``docker compose config --format json`` tells."""
+    """The output of ``docker compose config --format json``."""
 
     services: dict[str, Definition] = {}
 
     def needed_by(self, service: str) -> list[str]:
-        """``service`` and all that it depends on: what ``up`` looks at."""
+        """Return ``service`` and all its dependencies, which is what ``up`` may recreate."""
         found = [service]
         for name in found:
             needs = self.services.get(name, Definition()).depends_on
@@ -67,12 +70,12 @@ class Project(msgspec.Struct, frozen=True):
 
 
 def pin_to(image: str, release: str) -> Pin:
-    """What keeps a service on ``image``."""
+    """Return the override that pins a service to ``image``."""
     return Pin(image, {RELEASE: release})
 
 
 def pins_of(containers: Iterable[Container]) -> dict[str, Pin]:
-    """By service: what keeps those ``containers`` on their images that were rolled back."""
+    """Return, by service, the overrides that keep rolled-back ``containers`` on their images."""
     return {
         it.labels[SERVICE]: pin_to(it.config.image, it.labels[RELEASE])
         for it in containers
@@ -81,12 +84,12 @@ def pins_of(containers: Iterable[Container]) -> dict[str, Pin]:
 
 
 def file_of(pins: Mapping[str, Pin]) -> bytes:
-    """The file, as Compose reads it."""
+    """Return the content of the Compose override file."""
     return msgspec.json.encode({"services": pins})
 
 
 def command(compose: Sequence[str], labels: Mapping[str, str], pins: Path) -> tuple[str, ...]:
-    """What its owner called Compose with, as the ``labels`` of a container tell."""
+    """Rebuild the Compose command line that the user ran, from a container's ``labels``."""
     files = [it for it in labels.get(FILES, "").split(",") if it and it != str(pins)]
     environment = [it for it in labels.get(ENVIRONMENT, "").split(",") if it]
     return (
@@ -98,8 +101,8 @@ def command(compose: Sequence[str], labels: Mapping[str, str], pins: Path) -> tu
 
 
 def definitions_in(config: str) -> dict[str, dict[str, Any]]:
-    """By service, all that ``docker compose config --format json`` tells of it."""
-    # A dollar is printed twice, so that Compose could read it again.
+    """Parse the service definitions in the output of ``docker compose config --format json``."""
+    # Compose escapes a dollar sign by doubling it.
     services: object = json_in(config.replace("$$", "$")).get("services")
     return services if isinstance(services, dict) else {}
 
@@ -107,9 +110,9 @@ def definitions_in(config: str) -> dict[str, dict[str, Any]]:
 def changed_services(
     hashes: str, needed: Sequence[str], containers: Iterable[Container], config: str = "{}"
 ) -> list[str]:
-    """Which services ``up`` would make anew besides: their files are not those of their containers.
+    """Return the services that ``up`` would recreate because their Compose files have changed.
 
-    ``hashes`` as ``docker compose config --hash`` prints them, ``config`` as with ``--format json``.
+    ``hashes`` is the output of ``docker compose config --hash``, and ``config`` that of ``--format json``.
     """
     there = sorted(containers, key=lambda it: it.name, reverse=True)
     first = {it.labels[SERVICE]: it.id for it in there}

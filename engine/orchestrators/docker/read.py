@@ -1,4 +1,4 @@
-"""Containers of Docker and services of Compose, by ``docker``: their state in two calls for all."""
+"""Reading of the state of all Docker containers and Compose services in two ``docker`` calls."""
 
 import os
 import pwd
@@ -33,9 +33,9 @@ from engine.process.halted import PROC, is_halted
 __all__ = ["Containers", "containers_of", "inspected", "project_containers", "source", "start_line"]
 
 ENDED_LATELY_MS = 3_000
-"""So long it may take until Docker has said all about an end."""
+"""Time that Docker may need to emit all events of a container's exit."""
 _PODMANS = ("died", "remove")
-"""What it calls ``die`` and ``destroy``."""
+"""Podman's names for the ``die`` and ``destroy`` events."""
 _CHANGES = (
     *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
     "health_status",
@@ -45,33 +45,34 @@ WATCH = (
     *("docker", "events", "--filter", "type=container"),
     *(word for change in _CHANGES for word in ("--filter", f"event={change}")),
 )
-"""Speaks when containers change; of health checks, each of which runs a process, only when the verdict changes.
+"""A command that prints a line when a container or its health status changes.
 
-In its own words, which nobody reads: the fields that a format may name change from version to version.
+Individual health checks, each of which runs a process, are filtered out. The output is not parsed,
+because the format fields differ between versions.
 """
 
 
 def source(_binding: Docker | Compose) -> tuple["Containers", Sequence[str]]:
-    """All containers of the one Docker."""
+    """Return the reader for all containers and the command that watches for changes."""
     return Containers(), WATCH
 
 
 class Containers:
-    """The state of all containers of one Docker."""
+    """Reads the state of all containers of one Docker daemon."""
 
     def __init__(self) -> None:
         self._ends: dict[str, tuple[str, End]] = {}
-        """By container: the run that was looked at, and how one had ended then."""
+        """For each container, the last process instance that was checked and the exit found then."""
         self._halted: dict[str, int] = {}
-        """By container: since when a signal has stopped its processes, in Unix milliseconds."""
+        """For each container, since when a signal has suspended its processes, in Unix milliseconds."""
         self._passed: set[str] = set()
         """The containers that were seen to pass their health check."""
 
     async def look(self, bindings: Mapping[str, Docker | Compose]) -> dict[str, Look | Unreadable]:
-        """What Docker says of each.
+        """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: it does not answer.
+            Unreadable: Docker does not respond.
         """
         listed = await _listed()
         ids = {service: chosen(listed, binding) for service, binding in bindings.items()}
@@ -102,7 +103,7 @@ class Containers:
         return looks
 
     def _remember(self, seen: Mapping[str, Container], listed: str, now_ms: int) -> None:
-        """Update what is known of the containers that were ``seen``, and forget those that were removed."""
+        """Update the stored state of the containers in ``seen``, and forget removed containers."""
         existing = {line.partition("\t")[0] for line in listed.splitlines()}
         self._passed &= existing
         self._passed |= {it.id for it in seen.values() if it.has_passed_check}
@@ -111,7 +112,7 @@ class Containers:
         self._halted = {name: at for name, at in self._halted.items() if name in unseen} | halted
 
     async def _end(self, container: Container) -> End:
-        """How its last run ended: asked once for each run, as Docker forgets it soon."""
+        """Return how a container last exited. The result is cached, because Docker soon drops events."""
         if container.is_held_back or (container.alive and not container.restart_count):
             return End()
         run = f"{container.state.started_at} {container.alive}"
@@ -126,7 +127,7 @@ class Containers:
             "event=stop",
         )
         now_s = time.time()
-        # Of "0s" Docker makes the full second before, in which the end is not yet told.
+        # Docker rounds "0s" down to a full second, which may exclude the exit event.
         span = ("--since", "24h", "--until", f"{now_s:.6f}")
         said = await tools.ask(
             (
@@ -142,11 +143,11 @@ class Containers:
 
 
 async def containers_of(binding: Docker | Compose) -> list[Container]:
-    """The containers that are meant, as they are now.
+    """Return the current containers of ``binding``.
 
     Raises:
-        Refused: there are none.
-        Unreadable: Docker does not answer.
+        Refused: There are no such containers.
+        Unreadable: Docker does not respond.
     """
     listed = await _listed()
     found = await inspected(chosen(listed, binding))
@@ -156,7 +157,7 @@ async def containers_of(binding: Docker | Compose) -> list[Container]:
 
 
 async def project_containers(project: str) -> list[Container]:
-    """All containers of a Compose project but those that ``compose run`` made."""
+    """Return all containers of a Compose project, except those from ``compose run``."""
     labels = (f"label={PROJECT}={project}", f"label={ONE_OFF}=False")
     filters = (word for label in labels for word in ("--filter", label))
     ids = await tools.ask(("docker", "ps", "--all", "--quiet", "--no-trunc", *filters))
@@ -190,7 +191,7 @@ async def _listed() -> str:
 
 
 async def inspected(ids: Iterable[str]) -> list[Container]:
-    """Those of the containers that are still there."""
+    """Inspect the given containers, skipping those that no longer exist."""
     wanted = tuple(dict.fromkeys(ids))
     if not wanted:
         return []
@@ -201,7 +202,7 @@ async def inspected(ids: Iterable[str]) -> list[Container]:
 
 
 def start_line(address: str) -> str:
-    """What starts Docker: whoever runs it without root has it in his own systemd."""
+    """Return the command that starts Docker. Rootless Docker runs under the user's systemd."""
     return f"{'systemctl --user' if '/run/user/' in address else 'sudo systemctl'} start docker"
 
 

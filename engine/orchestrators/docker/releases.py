@@ -1,4 +1,4 @@
-"""Puts an earlier image of a Compose service live, or more containers of it, through its owner's own files."""
+"""Rollback and scaling of Compose services, using the user's own Compose files."""
 
 import asyncio
 import shutil
@@ -32,19 +32,19 @@ __all__ = ["release", "replicas", "scale"]
 
 CONFIG_WITHIN_S = 15.0
 UP_WITHIN_S = 180.0
-"""Compose waits until what it depends on is well."""
+"""``up`` waits until the service's dependencies are healthy."""
 _NOT_HERE = ("no such image", "no such object", "image not known")
-"""What Docker says of an image that is gone, and Podman."""
+"""Docker's and Podman's error messages for a missing image."""
 STAYS_S = 1.0
-"""So long a further container has to live before it counts."""
+"""How long an added container must stay up to count as started."""
 
 
 async def release(binding: Compose, to_release: str, effect: Effect) -> str:
-    """Have ``to_release`` run; why that failed, empty when it did not.
+    """Deploy ``to_release``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: Docker does not answer.
+        Refused: The action was refused and nothing was changed.
+        Unreadable: Docker does not respond.
     """
     containers = await containers_of(binding)
     image = await _image(image_of(to_release))
@@ -60,7 +60,7 @@ async def release(binding: Compose, to_release: str, effect: Effect) -> str:
     if await _image(await _image_in(files.with_pins(pins), binding.service)) != image:
         pins[binding.service] = pin_to(image, to_release)
     effect.begin()
-    # Without --no-deps, which would have the next ordinary `up` make the container anew once more.
+    # Do not pass --no-deps, which would make the next plain `up` recreate the container again.
     up = ["up", "--detach", "--no-build", binding.service]
     if len(containers) > 1:
         up[1:1] = ["--scale", f"{binding.service}={len(containers)}"]
@@ -68,10 +68,10 @@ async def release(binding: Compose, to_release: str, effect: Effect) -> str:
 
 
 async def replicas(binding: Compose) -> str:
-    """How many containers a service has now.
+    """Return the current number of containers of a service.
 
     Raises:
-        Unreadable: Docker does not answer, or there are none.
+        Unreadable: Docker does not respond, or the service has no containers.
     """
     try:
         return str(len(await containers_of(binding)))
@@ -80,11 +80,11 @@ async def replicas(binding: Compose) -> str:
 
 
 async def scale(binding: Compose, action: Adjust, effect: Effect) -> str:
-    """Give a service another number of containers; why that failed, empty when it did not.
+    """Change a service's number of containers. Return the failure reason, or an empty string.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: Docker does not answer.
+        Refused: The action was refused and nothing was changed.
+        Unreadable: Docker does not respond.
     """
     before = await containers_of(binding)
     files = await _files(binding, before, effect)
@@ -112,21 +112,21 @@ async def scale(binding: Compose, action: Adjust, effect: Effect) -> str:
 
 
 async def _scale(compose: Sequence[str], binding: Compose, number: str, effect: Effect) -> str:
-    """What runs already is left as it is."""
+    """Scale the service to ``number`` without recreating its running containers."""
     up = ("up", "--detach", "--no-build", "--no-recreate", "--scale", f"{binding.service}={number}")
     return (await tools.run((*compose, *up, binding.service), UP_WITHIN_S, effect.begun)).why
 
 
 class Files(NamedTuple):
-    """The files of a project."""
+    """The files of a Compose project."""
 
     compose: tuple[str, ...]
-    """Compose, with those of its owner."""
+    """The Compose command with the user's files."""
     pins: Path
-    """The one more."""
+    """The path of the override file."""
 
     def with_pins(self, pins: Mapping[str, Pin]) -> tuple[str, ...]:
-        """Compose, with ``pins`` written down where there are any."""
+        """Return the Compose command. If there are ``pins``, write the override file and add it."""
         if not pins:
             return self.compose
         self.pins.parent.mkdir(mode=0o700, exist_ok=True)
@@ -142,7 +142,7 @@ async def _files(binding: Compose, containers: Sequence[Container], effect: Effe
 async def _refuse_other_changes(
     binding: Compose, files: Files, pins: Mapping[str, Pin], containers: Sequence[Container]
 ) -> None:
-    """Refuse where ``up`` would also carry out what its owner has changed and not yet put live."""
+    """Raise ``Refused`` if ``up`` would also apply changes that the user has not deployed yet."""
     compose = (*files.with_pins(pins), *ALL)
     said = await tools.run((*compose, "config", "--format", "json"), CONFIG_WITHIN_S)
     by_hand = f"docker compose -p {binding.project} up -d {binding.service}"
@@ -163,12 +163,12 @@ async def _definition(compose: Sequence[str], service: str) -> Definition:
 
 async def _image_in(compose: Sequence[str], service: str) -> str:
     definition = await _definition(compose, service)
-    # As Compose itself calls what it has built.
+    # This is Compose's default name for an image that it has built.
     return definition.image or f"{compose[compose.index('--project-name') + 1]}-{service}"
 
 
 async def _image(name: str) -> str | None:
-    """The id of the image that is called ``name`` here; None where none is."""
+    """Return the ID of the local image ``name``, or None if there is none."""
     asked = ("docker", "image", "inspect", "--format", "{{.Id}}", name)
     said = await tools.run(asked, CONFIG_WITHIN_S)
     is_gone = any(word in said.errors.lower() for word in _NOT_HERE)
@@ -178,7 +178,7 @@ async def _image(name: str) -> str | None:
 
 
 async def _tool() -> tuple[str, ...]:
-    """Compose as Docker's plugin, or as a program of its own."""
+    """Return the Compose command: the Docker plugin or the standalone program."""
     if not (await tools.run(("docker", "compose", "version"), CONFIG_WITHIN_S)).code:
         return ("docker", "compose")
     if shutil.which("docker-compose"):

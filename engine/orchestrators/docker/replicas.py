@@ -1,4 +1,4 @@
-"""The health of each container of a service, and the containers that Compose holds back (pure)."""
+"""The health of each container of a service, and the containers that Compose holds back. No I/O."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
@@ -38,14 +38,14 @@ def findings(
     halted: Mapping[str, int],
     passed: Collection[str],
 ) -> tuple[Complaint, ...]:
-    """Return what is wrong with each container of one service.
+    """Return a finding for each failing container of one service.
 
-    ``halted`` has, by container ID, the time since which a signal has stopped its processes. ``passed`` has the
-    IDs of the containers that were seen to pass their health check.
+    ``halted`` maps container IDs to the time since which a signal has suspended their processes.
+    ``passed`` has the IDs of the containers that were seen to pass their health check.
     """
     alive = [it for it in containers if it.alive]
     if not alive:
-        # Of a service whose containers have all ended, its exit status says everything.
+        # If all containers have exited, the service's exit status is enough.
         return tuple(
             _finding(it, ComplaintKind.HELD_BACK, unix_ms(it.created), _awaited(it), serves=False)
             for it in containers
@@ -85,7 +85,7 @@ def _works(container: Container, halted: Collection[str]) -> bool:
 
 
 def _has_crashed(container: Container, end: End) -> bool:
-    """Check whether a container has failed for good; one that Docker restarts is judged as a crash loop."""
+    """Check whether a container has failed and stays down. Restarts count as a crash loop instead."""
     state = container.state
     has_failed = bool(state.exit_code or state.error) and not state.restarting
     return not container.alive and has_failed and not was_stopped(container, end)
@@ -105,5 +105,5 @@ def _finding(
 
 
 def _plain(name: str) -> str:
-    """Keep only the characters that Docker allows in a name: it becomes part of a suggested command."""
+    """Keep only the characters that Docker allows in a name, since it goes into a suggested command."""
     return "".join(it for it in name if it.isascii() and (it.isalnum() or it in "_.-"))[:MAX_NAME]

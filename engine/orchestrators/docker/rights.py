@@ -1,4 +1,4 @@
-"""What restarts of containers need (pure)."""
+"""The permissions that are needed to restart and roll back containers. No I/O."""
 
 from collections.abc import Iterator, Sequence
 
@@ -16,7 +16,7 @@ usermod --append --groups docker {user}
 
 
 def rights(bindings: Sequence[Docker | Compose], user: str) -> Iterator[Right]:
-    """What ``user`` needs for containers, and for services of Compose."""
+    """Yield the permissions that ``user`` needs for the containers and Compose services."""
     if bindings:
         yield Right("restart containers", "", _DOCKER)
     if any(isinstance(it, Compose) for it in bindings) and user != "root":

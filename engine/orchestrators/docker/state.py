@@ -1,4 +1,4 @@
-"""What ``docker ps``, ``inspect`` and ``events`` tell of containers; of Podman's too, behind the same tool (pure)."""
+"""Parsing of ``docker ps``, ``inspect`` and ``events`` output, also from Podman. No I/O."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -18,11 +18,11 @@ PROJECT = "com.docker.compose.project"
 SERVICE = "com.docker.compose.service"
 ONE_OFF = "com.docker.compose.oneoff"
 RELEASE = "incident-commander.release"
-"""Label of a container that was rolled back: its image has been named by an id, which says nothing to people."""
+"""The label that holds a rolled-back container's release name, since its image is referenced only by ID."""
 LISTED = "\t".join(
     ("{{.ID}}", "{{.Names}}", *(f'{{{{.Label "{it}"}}}}' for it in (PROJECT, SERVICE, ONE_OFF)))
 )
-"""What ``docker ps`` is asked to print of each container."""
+"""The output format for ``docker ps``."""
 ID_DIGITS = 12
 
 
@@ -41,7 +41,7 @@ class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
 
     @property
     def could_not_run(self) -> bool:
-        """Whether the check's own command is missing, which says nothing about the service."""
+        """Whether the check's own command is missing, so the result does not reflect the service."""
         is_missing = self.exit_code != 0 and (
             "executable file not found" in self.output
             or _NO_SUCH_COMMAND.search(self.output) is not None
@@ -50,15 +50,15 @@ class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class HealthCheck(msgspec.Struct, frozen=True, rename="pascal"):
-    """``State.Health`` of a container whose image or maker set a health check."""
+    """``State.Health`` of a container that has a health check."""
 
     status: str = ""
     log: list[HealthResult] | None = None
-    """The oldest first."""
+    """The latest results, oldest first."""
 
     @property
     def failing_since_ms(self) -> int:
-        """When the oldest of the latest failures in a row began; 0 where none is recorded."""
+        """When the current streak of failures began, or 0 if none is recorded."""
         failures = list(takewhile(lambda it: it.exit_code, reversed(self.log or ())))
         return unix_ms(failures[-1].start) if failures else 0
 
@@ -75,20 +75,21 @@ class State(msgspec.Struct, frozen=True, rename="pascal"):
     finished_at: str = ""
     oom_killed: bool = msgspec.field(default=False, name="OOMKilled")
     error: str = ""
-    """Why Docker itself could not start it."""
+    """The error with which Docker failed to start the container."""
     health: HealthCheck | None = None
     stopped_by_user: bool = False
-    """Podman says so itself."""
+    """Reported by Podman only."""
 
     @property
     def has_ended(self) -> bool:
-        """Whether it ran; Podman has two words for that."""
+        """Whether the container has run and exited. Podman has two statuses for that."""
         return self.status in {"exited", "stopped"}
 
     @property
     def how(self) -> str:
-        """How its last run ended, in our words."""
-        # Docker notes that memory ran out for any process of the container; only this code is its own end.
+        """A short description of how the container last exited."""
+        # Docker sets OOMKilled for any process in the container. Only this exit code means the main
+        # one.
         if self.oom_killed and self.exit_code == OUT_OF_MEMORY:
             return "out of memory"
         return self.error[:80] or in_words(self.exit_code)
@@ -98,14 +99,14 @@ class Config(msgspec.Struct, frozen=True, rename="pascal"):
     """``Config`` of a container."""
 
     image: str = ""
-    """As it was called when the container was made."""
+    """The image reference with which the container was created."""
     labels: dict[str, str] | None = None
     stop_timeout: int | None = None
-    """Seconds; 10 where its maker has said nothing."""
+    """The stop timeout in seconds. If it is not set, Docker uses 10."""
 
 
 class RestartPolicy(msgspec.Struct, frozen=True, rename="pascal"):
-    """When Docker starts a container again by itself."""
+    """The policy by which Docker restarts a container automatically."""
 
     name: str = ""
 
@@ -118,7 +119,7 @@ class HostConfig(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class Container(msgspec.Struct, frozen=True, rename="pascal"):
-    """A container as ``docker inspect`` tells it."""
+    """A container in the output of ``docker inspect``."""
 
     id: str
     name: str
@@ -132,7 +133,7 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
 
     @property
     def is_held_back(self) -> bool:
-        """Whether it was created and nobody has tried to start it; Podman has three words for that."""
+        """Whether the container was created but never started. Podman has three statuses for that."""
         return (
             self.state.status in {"created", "configured", "initialized"} and not self.state.error
         )
@@ -145,7 +146,7 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
 
     @property
     def is_unhealthy(self) -> bool:
-        """Whether it runs and fails its health check. Docker also calls a paused container unhealthy."""
+        """Whether the container runs and fails its health check. Paused containers are excluded."""
         health = self.state.health
         if health is None or health.status != "unhealthy" or self.state.status != "running":
             return False
@@ -153,17 +154,17 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
 
     @property
     def labels(self) -> Mapping[str, str]:
-        """What its maker wrote on it."""
+        """The container's labels."""
         return self.config.labels or {}
 
     @property
     def alive(self) -> bool:
-        """Whether its process exists: between two tries Docker calls it running, too."""
+        """Whether the container's process exists. Docker also reports "running" between restarts."""
         return self.state.running and not self.state.restarting
 
     @property
     def release(self) -> str:
-        """The tag under which its image was asked for, and the image itself, as tags may be moved."""
+        """The release name: the image tag plus the image ID, because tags can move."""
         image = self.image.removeprefix("sha256:")[:ID_DIGITS]
         told = self.labels.get(RELEASE, "")
         if image_of(told) == image:
@@ -176,26 +177,26 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class End(msgspec.Struct, frozen=True):
-    """How a container's last run ended, as far as Docker still knows."""
+    """How a container last exited, as far as Docker still has the events."""
 
     how: str = ""
     by_hand: bool | None = None
-    """Whether somebody stopped it; None where that is not known any more."""
+    """Whether the container was stopped on purpose, or None if that is no longer known."""
 
 
 def image_of(release: str) -> str:
-    """The beginning of the id of a release's image."""
+    """Return the image ID prefix in a release name."""
     return release.rpartition("@")[2]
 
 
 @uncollected()
 def containers_in(inspected: str) -> list[Container]:
-    """What ``docker inspect`` printed."""
+    """Parse the output of ``docker inspect``."""
     return msgspec.json.decode(inspected, type=list[Container])
 
 
 def chosen(listed: str, binding: Docker | Compose) -> list[str]:
-    """The ids of the containers of ``binding`` among all that ``docker ps`` has listed."""
+    """Return the IDs of the containers of ``binding`` in the output of ``docker ps``."""
     found = []
     for line in listed.splitlines():
         identity, names, project, service, one_off = (line.split("\t") + [""] * 5)[:5]
@@ -210,15 +211,15 @@ def chosen(listed: str, binding: Docker | Compose) -> list[str]:
 
 
 def in_project(listed: str, project: str) -> list[str]:
-    """Return the IDs of a Compose project's containers in ``docker ps``, without one-off containers."""
+    """Return the IDs of a Compose project's containers in ``docker ps``, except one-off ones."""
     rows = ((line.split("\t") + [""] * 5)[:5] for line in listed.splitlines())
     return [row[0] for row in rows if row[2] == project and row[4].lower() != "true"]
 
 
 def end_in(events: str) -> End:
-    """What ``docker events`` tells of a container's last end: ``die``, ``oom`` and ``stop``.
+    """Return a container's last exit from its ``die``, ``oom`` and ``stop`` events.
 
-    Podman says ``died``, and of an end that somebody wanted mostly ``stop`` before.
+    Podman emits ``died`` instead of ``die``, usually preceded by ``stop`` if the exit was requested.
     """
     end, out_of_memory, is_ordered = End(), False, False
     for line in events.splitlines():
@@ -255,16 +256,17 @@ class _Event(msgspec.Struct, frozen=True, rename="pascal"):
     action: str = ""
     actor: _Actor = _Actor()
     status: str = ""
-    """Podman's, which has no ``Action``."""
+    """Podman's equivalent of ``Action``."""
     container_exit_code: int = 0
 
 
 def look_from_docker(
     containers: Sequence[Container], ends: Mapping[str, End], *, grows: bool = False
 ) -> Look:
-    """What is known of a service that ``containers`` are, one or several; ``ends`` by their ids.
+    """Return the state of the service that consists of ``containers``.
 
-    Where it ``grows`` by itself its run is named by the oldest one: one more is no other run.
+    ``ends`` maps container IDs to their last exits. With ``grows``, the oldest container identifies
+    the process instance, so that scaling does not look like a restart.
     """
     hold = Hold.DEPLOYMENT if any(it.is_held_back for it in containers) else Hold.NONE
     if hold and not any(it.alive for it in containers):
@@ -301,7 +303,7 @@ def look_from_docker(
 def _phase(container: Container) -> Phase:
     state = container.state
     if state.status == "paused":
-        return Phase.STOPPING  # It is there, and by somebody's wish does nothing.
+        return Phase.STOPPING  # The container exists but was paused on purpose.
     if container.alive:
         is_new = state.health is not None and state.health.status == "starting"
         return Phase.STARTING if is_new else Phase.NONE
@@ -316,19 +318,22 @@ def _by_id(container: Container) -> str:
 
 
 def was_stopped(container: Container, end: End) -> bool:
-    """Check whether somebody stopped a container that does not run."""
+    """Check whether a container that is not running was stopped on purpose."""
     if container.state.stopped_by_user:
         return True
     if end.by_hand is not None:
         return end.by_hand
-    # Docker has forgotten; but it would have started this one again, had nobody stopped it. What it could not
-    # start, after a boot for instance, it gives up with an error.
+    # The events are gone, but Docker would have restarted this container unless it was stopped. A
+    # failed start, for example after a boot, leaves an error.
     is_kept_up = container.host_config.restart_policy.name in {"always", "unless-stopped"}
     return container.state.has_ended and is_kept_up and not container.state.error
 
 
 def unix_ms(at: str) -> int:
-    """Docker's ``2026-12-20T12:44:39.648639659Z``, or Podman's with an offset; 0 where it is none."""
+    """Convert a Docker or Podman timestamp to Unix milliseconds, or return 0 if it is invalid.
+
+    Docker writes ``2026-12-20T12:44:39.648639659Z``, and Podman adds a UTC offset.
+    """
     try:
         when = datetime.fromisoformat(at)
     except ValueError:
@@ -338,7 +343,7 @@ def unix_ms(at: str) -> int:
 
 
 def sharing_network(owner: Container, others: Iterable[Container]) -> list[str]:
-    """The names of containers that would lose their network with a restart of ``owner``."""
+    """Return the names of the containers that would lose their network if ``owner`` restarted."""
     modes = {f"container:{owner.id}", f"container:{owner.name.lstrip('/')}"}
     return sorted(
         it.name.lstrip("/") for it in others if it.alive and it.host_config.network_mode in modes

@@ -1,1 +1,1 @@
-"""What a cluster of Kubernetes runs."""
+"""Kubernetes workloads."""

@@ -1,4 +1,4 @@
-"""Where people reach a workload: by an Ingress, a load balancer, its nodes, or only within its cluster (pure)."""
+"""The addresses of a workload: Ingress, load balancer, node port or cluster-internal. No I/O."""
 
 import re
 from collections import Counter
@@ -14,16 +14,16 @@ __all__ = ["addresses", "has_node_ports", "leading_to", "owners"]
 
 HTTP, HTTPS = 80, 443
 MOST_NODES = 2
-"""Where one page is asked for: all answer alike."""
+"""Number of nodes on which a node port is tried. All nodes respond alike."""
 _WEB_PORTS = {HTTP, HTTPS, 3000, 5000, 8000, 8080, 8443}
 _SPEAKS_HTTP = re.compile(r"https?\b|web\b", re.IGNORECASE)
 _SPEAKS_ELSE = re.compile(r"grpc|metrics", re.IGNORECASE)
 _PLAIN = re.compile(r"/[\w./~-]*")
-"""So much of an Ingress's path as is none of the patterns that some controllers know."""
+"""Matches the literal prefix of an Ingress path, before any controller-specific pattern."""
 
 
 class _Probe(NamedTuple):
-    """The page by which its owner has Kubernetes ask whether a workload is well."""
+    """The HTTP endpoint of a workload's readiness or liveness probe."""
 
     port: int
     path: str
@@ -32,7 +32,10 @@ class _Probe(NamedTuple):
 def addresses(
     workload: Mapping[str, Any], fronts: Sequence[Mapping[str, Any]], ways: Iterable[Any]
 ) -> tuple[Address, ...]:
-    """The best first: by the Ingresses and Nodes among ``ways`` to the Services ``fronts``, all of which lead to ``workload``."""
+    """Return the addresses of ``workload``, best first.
+
+    ``fronts`` are the Services that select the workload. ``ways`` contains the Ingresses and Nodes.
+    """
     ways = tuple(ways)
     pod = workload["spec"].get("template", {}).get("spec", {})
     probes = tuple(_probes(pod.get("containers") or ()))
@@ -50,7 +53,7 @@ def addresses(
     nodes = [host for it in ways if it.get("kind") == "Node" and (host := _node_host(it))]
     for front in filter(has_node_ports, fronts):
         by_node = [*_by_node(front, nodes[:MOST_NODES], probes)]
-        # Whoever may not read nodes still learns that it is there for people.
+        # Without permission to read nodes, still record that the Service is exposed.
         inside = within[str(front["metadata"]["name"])]
         found += by_node or (msgspec.structs.replace(it, way=Way.NODE) for it in inside)
     found += (address for those in within.values() for address in those)
@@ -58,25 +61,28 @@ def addresses(
 
 
 def has_node_ports(service: Mapping[str, Any]) -> bool:
-    """Whether its owner wants it to be reached by the nodes: a load balancer has such ports by the way."""
+    """Check whether a Service has type NodePort. A load balancer's node ports do not count."""
     return bool((service.get("spec") or {}).get("type") == "NodePort")
 
 
 def _node_host(node: Mapping[str, Any]) -> str:
-    """Where others reach ``node``, from outside if that is possible."""
+    """Return the external IP address of ``node``, or else its internal one."""
     told = {it["type"]: it["address"] for it in (node.get("status") or {}).get("addresses") or ()}
     return _bracketed(str(told.get("ExternalIP") or told.get("InternalIP") or ""))
 
 
 def owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
-    """By address, how many Services answer there: those of one load balancer may share it."""
+    """Count the Services at each address. Services behind one load balancer may share an address."""
     return Counter(host for it in ways if it.get("kind") == "Service" for host in _own_hosts(it))
 
 
 def leading_to(
     fronts: Iterable[Mapping[str, Any]], shared: Mapping[str, int]
 ) -> Iterator[tuple[str, int]]:
-    """Hosts and ports of the Services ``fronts``, as ``Found.leading`` has them; ``shared`` are the ``owners`` of all."""
+    """Yield the hosts and ports of the Services ``fronts``, in the form of ``Found.leading``.
+
+    ``shared`` is the result of ``owners`` for all Services.
+    """
     for front in fronts:
         ports = (front.get("spec") or {}).get("ports") or ()
         for host in _own_hosts(front):
@@ -85,7 +91,7 @@ def leading_to(
 
 
 def _own_hosts(service: Mapping[str, Any]) -> set[str]:
-    """The addresses of a Service within its cluster and outside."""
+    """Return a Service's internal and external addresses."""
     spec = service.get("spec") or {}
     inside = spec.get("clusterIPs") or [spec.get("clusterIP")]
     found = {*inside, *(spec.get("externalIPs") or ()), *_balancers(service)}
@@ -117,7 +123,7 @@ def _by_ingress(
         for page in dict.fromkeys(pages):
             if host:
                 yield Address(f"{scheme}://{host}{page}", Way.INGRESS)
-            # By its address too: not every machine knows the name.
+            # Also use the IP address, because not every machine can resolve the name.
             if scheme == "http":
                 yield from (Address(f"http://{it}{page}", Way.INGRESS, host) for it in balancers)
 
@@ -143,7 +149,7 @@ def _by_node(
 def _within(
     service: Mapping[str, Any], pod: Mapping[str, Any], probes: Iterable[_Probe]
 ) -> Iterator[Address]:
-    """By the Service's own name, where its owner says that it speaks HTTP: nobody can try it from outside."""
+    """Yield a Service's internal URLs for ports that look like HTTP. They cannot be tested here."""
     pages = {it.port: it.path for it in probes}
     host = f"{service['metadata']['name']}.{service['metadata'].get('namespace', 'default')}.svc"
     for port in _ports(service):
@@ -164,7 +170,7 @@ def _ports(service: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 
 def _place(host: str, port: Mapping[str, Any], at: int = 0) -> str:
-    """The front of an address at ``port`` of a Service, or where ``at`` leads there."""
+    """Return the base URL for a Service's ``port``, using the port number ``at`` if given."""
     number = at or port["port"]
     is_secure = port["port"] == HTTPS or "https" in (port.get("name"), port.get("appProtocol"))
     scheme, usual = ("https", HTTPS) if is_secure else ("http", HTTP)
@@ -172,7 +178,7 @@ def _place(host: str, port: Mapping[str, Any], at: int = 0) -> str:
 
 
 def _hosts(thing: Mapping[str, Any]) -> list[str]:
-    """Where its load balancer answers, as an address has it."""
+    """Return the hosts of an object's load balancer, formatted for a URL."""
     return [_bracketed(it) for it in _balancers(thing)]
 
 
@@ -191,13 +197,13 @@ def _probes(containers: Sequence[Mapping[str, Any]]) -> Iterator[_Probe]:
         for kind in ("readinessProbe", "livenessProbe"):
             asked = (container.get(kind) or {}).get("httpGet") or {}
             path = str(asked.get("path") or "/")
-            # An address may also hold a secret.
+            # Other paths could contain a secret.
             if asked and is_page(path):
                 yield _Probe(_number(asked.get("port"), containers), path)
 
 
 def _number(port: int | str | None, containers: Iterable[Mapping[str, Any]]) -> int:
-    """A port by its number, where a container gives it a name."""
+    """Resolve a named container port to its number."""
     if isinstance(port, int):
         return port
     named = [it for one in containers for it in one.get("ports") or () if it.get("name") == port]

@@ -1,4 +1,4 @@
-"""A workload of a cluster that a service is bound to (pure)."""
+"""The binding of a service to a Kubernetes workload. No I/O."""
 
 import re
 import shlex
@@ -20,7 +20,7 @@ class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes
     uses_host_packages: ClassVar[bool] = False
 
     context: str
-    """As ``kubectl config get-contexts`` calls it; empty inside the cluster, where there is none."""
+    """The name shown by ``kubectl config get-contexts``. Empty when running inside the cluster."""
     namespace: str
     deployment: str
     """The workload's name, whatever its ``kind``."""
@@ -30,75 +30,75 @@ class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes
     ] = "Deployment"
 
     def __post_init__(self) -> None:
-        """Refuse what cannot be their names."""
+        """Validate the context, namespace and workload names."""
         check_name("context", self.context, _CONTEXT, "prod")
         check_name("namespace", self.namespace, _IN_KUBERNETES, "shop")
         check_name("deployment", self.deployment, _IN_KUBERNETES, "orders")
 
     @property
     def anywhere(self) -> tuple[str, ...]:
-        """The tool, for this cluster."""
+        """The ``kubectl`` command for this cluster."""
         return ("kubectl", *(("--context", self.context) if self.context else ()))
 
     @property
     def kubectl(self) -> tuple[str, ...]:
-        """The same for this namespace."""
+        """The ``kubectl`` command for this cluster and namespace."""
         return (*self.anywhere, "--namespace", self.namespace)
 
     @property
     def workload(self) -> str:
-        """What people type to ``kubectl``: ``deployment/orders``."""
+        """The workload as a ``kubectl`` argument, such as ``deployment/orders``."""
         return f"{self.kind.lower()}/{self.deployment}"
 
     @property
     def is_job(self) -> bool:
-        """Whether it does its work and ends: it is never started by us."""
+        """Whether the workload is a Job or CronJob, which the swarm never starts."""
         return self.kind in {"CronJob", "Job"}
 
     @property
     def is_left_alone(self) -> bool:
-        """Whether it is only watched: what ends, and what has no releases."""
+        """Whether the workload is only monitored, because it is a job or has no revisions."""
         return self.is_job or self.kind == "ReplicationController"
 
     @property
     def read_with(self) -> tuple[str, ...]:
-        """Its namespace; what ends is another question, which fewer may ask."""
+        """The namespace. Jobs use a separate query, which needs other permissions."""
         return (*self.kubectl, "jobs") if self.is_job else self.kubectl
 
     @property
     def knows_releases(self) -> bool:
-        """By the revisions that the cluster keeps."""
+        """Whether the workload can be rolled back to a revision that the cluster keeps."""
         return not self.is_left_alone
 
     @property
     def most_runs(self) -> int:
-        """Pods."""
+        """The maximum number of pods."""
         return self.most_replicas
 
     def line_for(self, action: Action) -> str:
-        """By ``kubectl rollout``."""
+        """Return the ``kubectl rollout`` command for ``action``."""
         if self.is_job:
             return f"nothing: {self.workload} does its work and ends"
         if self.is_left_alone:
             return f"nothing: {self.workload} replaces its pods when you delete them"
         if isinstance(action, RestartService):
             return shlex.join((*self.kubectl, "rollout", "restart", self.workload))
-        # A comment for the shell: this is pasted.
+        # Users paste this line, so the explanation is a shell comment.
         return f"{self.undo_line} # to the revision of {action.to_release}"
 
     @property
     def undo_line(self) -> str:
-        """What takes its newest release back."""
+        """The command that rolls back the latest release."""
         return shlex.join((*self.kubectl, "rollout", "undo", self.workload))
 
     @property
     def resume_line(self) -> str:
-        """By ``kubectl scale``: a restart makes no pods where there shall be none."""
+        """The command that resumes a stopped workload. A restart creates no pods at zero replicas."""
         if self.is_job or self.kind == "DaemonSet":
             return self.start_line
         return shlex.join((*self.kubectl, "scale", self.workload, "--replicas=1"))
 
     def scale_line(self, action: Adjust) -> str:
-        """By ``kubectl scale``, unless somebody else has changed the number."""
+        """Return the ``kubectl scale`` command. It fails if the replica count was changed meanwhile."""
         numbers = (f"--current-replicas={action.old}", f"--replicas={action.new}")
         return shlex.join((*self.kubectl, "scale", self.workload, *numbers))

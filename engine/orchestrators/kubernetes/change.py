@@ -1,4 +1,4 @@
-"""Workloads of Kubernetes, by ``kubectl``: restart, roll back, and another number of pods."""
+"""Restart, rollback and scaling of Kubernetes workloads with ``kubectl``."""
 
 import asyncio
 from datetime import UTC, datetime
@@ -35,27 +35,27 @@ from engine.vocabulary import Action, Adjust
 __all__ = ["change", "replicas", "scale"]
 
 ROLL_OUT_WITHIN_S = 120
-"""For each step of it; longer where pods are known to need that, or are allowed to."""
+"""Timeout for each step of a rollout. It is extended if pods need longer or are allowed to."""
 MAX_STEPS = 50
-"""Of a workload with many pods."""
+"""Maximum number of rollout steps to wait for in a workload with many pods."""
 JOINED_EVERY_S = 2.0
 OUTRUN = "The request is invalid: the server rejected our request"
-"""What is said where a patch does not find what it tests for."""
+"""The error message when a ``test`` operation of a JSON patch fails."""
 
 
 async def change(binding: Kubernetes, action: Action, effect: Effect) -> str:
-    """Carry ``action`` out; why that failed, empty when it did not.
+    """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: the cluster does not answer.
+        Refused: The action was refused and nothing was changed.
+        Unreadable: The cluster does not respond.
     """
     if binding.is_job:
         raise Refused(f"{binding.workload} does its work and ends: people have it done again")
     rollout = await _owned(binding)
     deployment = rollout.deployment
     if deployment.metadata.annotations.get(ORDER) == effect.order:
-        effect.begin()  # Whoever did so before has died, and what he knew is lost.
+        effect.begin()  # An earlier actuator applied this action and then crashed, losing its record.
         return await _rolled_out(binding, rollout)
     now = datetime.now(UTC)
     objection = objection_to(rollout, action, binding, round(now.timestamp() * 1_000))
@@ -71,7 +71,7 @@ async def change(binding: Kubernetes, action: Action, effect: Effect) -> str:
     if failure:
         then = await rollout_of(binding)
         if then.is_under_way and not then.sets[-1].status.available_replicas:
-            # What was there still serves, and nothing new ever will: nobody shall find it half done.
+            # The old pods still serve and the new ones will never start, so revert the rollout.
             why = look_from_kubernetes(msgspec.structs.replace(then, sets=then.sets[-1:])).exit
             nobody = effect._replace(order="")
             taken_back = await _patch(binding, then, then.deployment.spec.template, before, nobody)
@@ -80,10 +80,10 @@ async def change(binding: Kubernetes, action: Action, effect: Effect) -> str:
 
 
 async def replicas(binding: Kubernetes) -> str:
-    """How many pods a Deployment is to have now.
+    """Return a Deployment's desired number of pods.
 
     Raises:
-        Unreadable: the cluster does not answer, or has no such Deployment.
+        Unreadable: The cluster does not respond or has no such Deployment.
     """
     try:
         return str((await rollout_of(binding)).deployment.spec.replicas)
@@ -92,11 +92,11 @@ async def replicas(binding: Kubernetes) -> str:
 
 
 async def scale(binding: Kubernetes, action: Adjust, effect: Effect) -> str:
-    """Give a Deployment another number of pods; why that failed, empty when it did not.
+    """Change a Deployment's number of pods. Return the failure reason, or an empty string.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: the cluster does not answer.
+        Refused: The action was refused and nothing was changed.
+        Unreadable: The cluster does not respond.
     """
     before = await _owned(binding)
     objection = objection_to_scaling(before, action, binding, await _autoscalers(binding))
@@ -116,11 +116,11 @@ async def scale(binding: Kubernetes, action: Adjust, effect: Effect) -> str:
 
 
 async def _owned(binding: Kubernetes) -> Rollout:
-    """A workload as it is now, with the mark of who would put it back.
+    """Return a workload's current state, marked with the GitOps tool that manages it, if any.
 
     Raises:
-        Refused: there is none.
-        Unreadable: the cluster does not answer.
+        Refused: There is no such workload.
+        Unreadable: The cluster does not respond.
     """
     rollout = await rollout_of(binding)
     if owner_of(rollout.deployment) or BY_LABEL not in rollout.deployment.metadata.labels:
@@ -132,7 +132,7 @@ async def _owned(binding: Kubernetes) -> Rollout:
 
 
 async def _autoscalers(binding: Kubernetes) -> tuple[Autoscaler, ...] | None:
-    """Those of its namespace; None where they may not be read."""
+    """Return the autoscalers of the namespace, or None if they cannot be read."""
     argv = (*binding.kubectl, "get", "horizontalpodautoscalers", "--output=json")
     try:
         return autoscalers_in(await tools.ask(argv, ANSWER_WITHIN_S))
@@ -141,9 +141,9 @@ async def _autoscalers(binding: Kubernetes) -> tuple[Autoscaler, ...] | None:
 
 
 async def _joined(binding: Kubernetes, before: Rollout) -> str:
-    """Wait until a pod is ready that was not there before; why none is, empty when one is.
+    """Wait until a new pod is ready. Return the failure reason, or an empty string.
 
-    The others are not waited for: who has too much to do may not be ready himself.
+    Existing pods are not waited for, because an overloaded pod may not be ready.
     """
     known = {it.metadata.name for it in before.pods}
     over_s = asyncio.get_running_loop().time() + _step_s(before)
@@ -179,9 +179,9 @@ async def _apply(
 
 
 async def _freed(binding: Kubernetes, before: Rollout) -> str:
-    """End the pods of a StatefulSet that do not work; why that failed, empty when it did not.
+    """Delete a StatefulSet's failing pods. Return the failure reason, or an empty string.
 
-    It waits for them for ever, and makes no newer ones before.
+    A StatefulSet waits for such pods forever and creates no updated ones until then.
     """
     stuck = [it.metadata.name for it in before.pods if not it.serves]
     if binding.kind != "StatefulSet" or not stuck:
@@ -191,16 +191,16 @@ async def _freed(binding: Kubernetes, before: Rollout) -> str:
 
 
 def _step_s(before: Rollout) -> int:
-    """How long a new pod is waited for; where all before were ill, only their owner's wish tells."""
+    """Return how long to wait for a new pod. Without a measured start time, use the pod spec."""
     spec, usual_ms = before.deployment.spec, took_ms(before.pods)
     needed_ms = step_ms(spec, usual_ms) if usual_ms else wished_ms(spec)
-    # Who sets a longer time than Kubernetes does has pods that need it.
+    # A progress deadline above the default means that the pods need the extra time.
     set_s = spec.progress_deadline_seconds
     return max(ROLL_OUT_WITHIN_S, needed_ms // 1_000, set_s if set_s > DEADLINE_S else 0)
 
 
 async def _rolled_out(binding: Kubernetes, before: Rollout) -> str:
-    """Wait until the newest release is up; why it is not, empty when it is."""
+    """Wait until the rollout completes. Return the failure reason, or an empty string."""
     within_s = _step_s(before)
     argv = (*binding.kubectl, "rollout", "status", binding.workload, f"--timeout={within_s}s")
     why, ready = "", 0

@@ -1,4 +1,4 @@
-"""Asks a cluster what it runs, by the user's own ``kubectl`` (a shell)."""
+"""Discovery of a cluster's workloads with the user's ``kubectl``."""
 
 import asyncio
 import re
@@ -40,20 +40,20 @@ KUBECTL = Tool(
 
 
 AT_ONCE = 4
-"""Questions to one cluster."""
+"""Maximum number of concurrent requests to one cluster."""
 MOST_NAMESPACES = 100
 MOST_NAMES = 100
-"""Of workloads that are asked about one by one."""
+"""Maximum number of workloads whose permissions are checked individually."""
 MOST_SAID = 3
 _ONLY_LOOKS = "may look, and restart nothing"
 _UNLISTED = "which namespaces there are it may not read"
 _NAME_YOURS = "main.py connect --namespace NAME"
 _IN_PARTS = re.compile(r"forbidden|it prints", re.IGNORECASE)
-"""Who may not read all namespaces, or not all at once, may still read one after another."""
+"""Errors after which reading one namespace at a time may still work: forbidden, or too much output."""
 
 
 def questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
-    """One for the context that its user means."""
+    """Return the discovery queries: a single one for the selected context."""
     if where.context is None:
         tell(no_cluster())
         return []
@@ -61,14 +61,17 @@ def questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Lo
 
 
 def no_cluster() -> Looked:
-    """Why Kubernetes is not asked: no tool, or nowhere to go."""
+    """Return the reason for skipping Kubernetes: ``kubectl`` is missing or has no context."""
     if shutil.which("kubectl") is None:
         return missing(KUBECTL)
     return Looked("kubernetes", False, "kubectl has no context: it leads to no cluster")
 
 
 async def kubernetes_context(name: str = "") -> Context | None:
-    """Where kubectl leads, by its own files; None without the tool or a context. Asks no server."""
+    """Read a context from the kubeconfig without contacting the server.
+
+    Return None if ``kubectl`` or the context is missing.
+    """
     chosen = ("--context", name) if name else ()
     try:
         answer = await ask("kubectl", *chosen, "config", "view", "--minify", "--output=json")
@@ -79,7 +82,7 @@ async def kubernetes_context(name: str = "") -> Context | None:
 
 
 async def look_at_kubernetes(context: Context, namespaces: Sequence[str] = ()) -> Looked:
-    """The workloads of ``namespaces``, or of all that may be read but the cluster's own."""
+    """Discover the workloads in ``namespaces``, or in all readable non-system namespaces."""
     cluster = Cluster(context)
     items, complaint = await cluster.everything(listed.KINDS, namespaces)
     left_out = set()
@@ -112,7 +115,7 @@ async def look_at_kubernetes(context: Context, namespaces: Sequence[str] = ()) -
         beside += f"; {counted(cluster.unseen, 'namespace')} more: name yours with --namespace"
     if cluster.looked_in:
         beside += f"; {_UNLISTED}: name others with --namespace"
-    # Where nothing was found, it is somebody else's.
+    # Ignore denials in namespaces where nothing was found, which belong to other teams.
     refused = [it for it in refusals_in(complaint) if it.place in places.union(namespaces)]
     if refused:
         said, mend = what_is_refused(refused, context)
@@ -122,20 +125,20 @@ async def look_at_kubernetes(context: Context, namespaces: Sequence[str] = ()) -
 
 
 class Cluster:
-    """One context, asked no more at once than a person would."""
+    """A ``kubectl`` client for one context, with a limit on concurrent requests."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._few = asyncio.Semaphore(AT_ONCE)
         self.unseen = 0
-        """Namespaces that were too many."""
+        """Number of namespaces that were skipped because there were too many."""
         self.looked_in: tuple[str, ...] = ()
-        """Where its user may be at home, as he may not know which namespaces there are."""
+        """The namespaces that were tried because the user is not permitted to list namespaces."""
 
     async def everything(
         self, kinds: str, namespaces: Sequence[str]
     ) -> tuple[list[dict[str, Any]], str]:
-        """All objects of ``kinds`` that may be read, and what was complained of."""
+        """Return all readable objects of ``kinds``, and the error output of ``kubectl``."""
         found: list[dict[str, Any]] = []
         if not namespaces:
             found, complaint = await self._get(kinds, "--all-namespaces")
@@ -150,11 +153,11 @@ class Cluster:
         return found, "\n".join(said for _, said in answers)
 
     async def nodes(self) -> list[dict[str, Any]]:
-        """Its machines; none for whoever may not read them, who misses little."""
+        """Return the cluster's nodes, or an empty list if they cannot be read. They are optional."""
         return [it for it in (await self._get("nodes"))[0] if it.get("kind") == "Node"]
 
     async def rights(self, services: Iterable[Found]) -> tuple[str, str]:
-        """What may be done to ``services``, and the command that helps where that is not all."""
+        """Return a summary of the permissions on ``services``, and a command to get missing ones."""
         kinds: dict[tuple[str, str], list[str]] = defaultdict(list)
         for it in services:
             kind = str(it.resource.get("kind", "Deployment")).lower()
@@ -162,7 +165,7 @@ class Cluster:
                 place = str(it.resource["namespace"])
                 kinds[f"{kind}s.apps", place].append(str(it.resource["deployment"]))
         all_of_them = await asyncio.gather(*(self._may_patch(*it) for it in kinds))
-        # Who may change some by name may not change all.
+        # The user may have permission for some workloads by name, though not for the whole kind.
         rest = [
             (f"{kind}/{name}", place)
             for ((kind, place), names), may in zip(kinds.items(), all_of_them, strict=True)
@@ -202,7 +205,7 @@ class Cluster:
         return items, answer.complaint if answer.code else ""
 
     async def _ask(self, *words: str) -> Answer | str:
-        """The answer, or why there is none."""
+        """Run ``kubectl`` and return its output, or an error message if it gave none."""
         where = ("--context", self._context.name, "--request-timeout=8s")
         async with self._few:
             try:

@@ -1,6 +1,6 @@
-"""Jobs and CronJobs, and what they tell of the work that they are there for (pure).
+"""The state of Kubernetes Jobs and CronJobs. No I/O.
 
-The newest Job is the run that counts: one that failed is missed until the next one has done better.
+Only the newest Job counts. A failure stays in effect until a later Job succeeds.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,7 +20,7 @@ __all__ = ["ASKED", "CronJob", "Job", "look_from_jobs", "looks_in"]
 
 ASKED = "cronjobs.batch,jobs.batch,pods"
 _OF_ONE_RUN = frozenset({"controller-uid", "job-name"})
-"""Labels that each Job gets for its pods, by their names without a prefix."""
+"""The labels that Kubernetes adds to the pods of each Job, without their prefix."""
 
 
 class JobSpec(msgspec.Struct, frozen=True):
@@ -34,27 +34,27 @@ class JobStatus(msgspec.Struct, frozen=True, rename="camel"):
 
     active: int = 0
     failed: int = 0
-    """Pods that did not do it; others are tried after them."""
+    """Number of failed pods. The Job retries with new pods."""
     start_time: str | None = ""
     completion_time: str | None = ""
     conditions: tuple[Condition, ...] = ()
 
 
 class Job(msgspec.Struct, frozen=True, tag_field="kind", tag="Job"):
-    """Work that is done once."""
+    """A Kubernetes Job."""
 
     metadata: Metadata
     spec: JobSpec = JobSpec()
     status: JobStatus = JobStatus()
 
     def condition(self, kind: str) -> Condition | None:
-        """``Complete`` or ``Failed``, where it is over."""
+        """Return the condition ``kind`` (``Complete`` or ``Failed``) if it is true, else None."""
         said = (it for it in self.status.conditions if (it.type, it.status) == (kind, "True"))
         return next(said, None)
 
 
 class CronJob(msgspec.Struct, frozen=True, tag_field="kind", tag="CronJob"):
-    """Work that is done again and again, each time by a Job."""
+    """A Kubernetes CronJob, which creates a Job on a schedule."""
 
     metadata: Metadata
 
@@ -65,10 +65,10 @@ class _Seen(msgspec.Struct, frozen=True):
 
 @uncollected()
 def looks_in(printed: str, bindings: Mapping[str, Kubernetes]) -> dict[str, Look]:
-    """What is known of those of ``bindings`` that are among what ``kubectl get`` printed.
+    """Return the state of each of ``bindings`` that appears in the output of ``kubectl get``.
 
     Raises:
-        DecodeError: it cannot be read.
+        DecodeError: The output cannot be parsed.
     """
     items = msgspec.json.decode(printed, type=_Seen).items
     jobs = [it for it in items if isinstance(it, Job)]
@@ -86,7 +86,7 @@ def looks_in(printed: str, bindings: Mapping[str, Kubernetes]) -> dict[str, Look
 
 
 def look_from_jobs(jobs: Sequence[Job], pods: Sequence[Pod]) -> Look:
-    """What is known of work that ``jobs`` do, one after another; all are seen with their ``pods``."""
+    """Return the state of a service from its successive ``jobs`` and their ``pods``."""
     if not jobs:
         return Look(alive=False, exit=NOT_YET, phase=Phase.ENDED)
     newest = max(jobs, key=lambda it: it.metadata.creation_timestamp)
@@ -105,14 +105,15 @@ def look_from_jobs(jobs: Sequence[Job], pods: Sequence[Pod]) -> Look:
         restarts=status.failed,
         phase=_phase(own, failed, done, alive=alive, tries=status.failed),
         ended_ms=unix_ms(status.completion_time or ended.last_transition_time or ""),
-        # Its own tries are the cluster's doing; a Job after another one is due by a timer, or a person made it.
+        # The cluster makes the retries within a Job. A new Job may come from a schedule or a
+        # person.
         replaced_by=Who.ORCHESTRATOR if status.failed else Who.UNKNOWN,
         speaks=speaker(sorted(own, key=lambda it: it.metadata.creation_timestamp)[-1:]),
     )
 
 
 def _as_written(template: Template) -> Template:
-    """A Job's template without what tells its pods from those of the next one."""
+    """Return a Job's template without the labels that differ from Job to Job."""
     metadata = dict(template.get("metadata") or {})
     labels = metadata.get("labels") or {}
     metadata["labels"] = {
@@ -133,20 +134,20 @@ def _phase(
         return Phase.ENDED
     if failed is not None or alive:
         return Phase.NONE
-    # A pod that has done it may be told of sooner than the Job.
+    # A pod may be reported as succeeded before its Job is.
     broke = (it for it in pods if is_hurt(it) and it.status.phase != "Succeeded")
     return Phase.RETRYING if tries or any(broke) else Phase.STARTING
 
 
 def _why(pods: Sequence[Pod], failed: Condition | None) -> str:
-    """How its last pod ended, and why no other one is tried."""
+    """Return how the Job's last pod exited, and why the Job gave up."""
     ends = sorted((end for it in pods for end in _ends(it)), key=lambda it: it[0])
     given_up = failed.reason or "" if failed is not None else ""
     return ", ".join(it for it in (ends[-1][1] if ends else "", given_up) if it) or "not started"
 
 
 def _ends(pod: Pod) -> list[tuple[str, str]]:
-    """When its containers ended, and how."""
+    """Return the exit time and exit description of each terminated container of a pod."""
     states = (
         it.state.terminated or it.last_state.terminated for it in pod.status.container_statuses
     )

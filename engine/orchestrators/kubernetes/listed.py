@@ -1,4 +1,4 @@
-"""Services out of what ``kubectl get -o json`` prints, and where its context leads (pure)."""
+"""Conversion of ``kubectl`` output to discovered services and contexts. No I/O."""
 
 import ipaddress
 from collections.abc import Mapping, Sequence
@@ -19,20 +19,20 @@ KINDS = (
     "deployments.apps,statefulsets.apps,daemonsets.apps,cronjobs.batch,jobs.batch,"
     "replicationcontrollers,services,ingresses.networking.k8s.io"
 )
-"""What is asked for; beside it only ConfigMaps, and never Secrets."""
+"""The kinds that discovery reads. It also reads ConfigMaps, but never Secrets."""
 OURS = "incident-commander"
-"""The Deployment that ``main.py connect --keep`` makes: nobody watches himself."""
+"""The Deployment that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
 _BEGIN = ("kube-", "openshift", "gke-", "gmp-", "aks-", "amazon-", "cattle-")
 _ITS_OWN = ("local-path-storage", "kubernetes-dashboard")
 
 _WAYS = ("Service", "Ingress", "Node")
-"""What leads to workloads."""
+"""Kinds that route traffic to workloads."""
 MORE_REPLICAS = 2
-"""Than a Deployment has when it is found: so many it may get while it is flooded."""
+"""How many replicas a Deployment may gain under overload, beyond its count at discovery."""
 
 
 def context_of(config: Mapping[str, Any]) -> Context | None:
-    """The context in what ``kubectl config view --minify`` prints; None where there is none."""
+    """Return the context in the output of ``kubectl config view --minify``, or None."""
     name = config.get("current-context") or ""
     contexts = config.get("contexts") or ()
     context = next((it.get("context") or {} for it in contexts if it.get("name") == name), None)
@@ -49,7 +49,7 @@ def context_of(config: Mapping[str, Any]) -> Context | None:
 
 
 def is_near(host: str) -> bool:
-    """Whether ``host`` is this machine."""
+    """Check whether ``host`` is this machine."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
@@ -59,7 +59,10 @@ def is_near(host: str) -> bool:
 def services(
     listed: Mapping[str, Any], context: Context, maps: ConfigMaps | None = None
 ) -> tuple[Found, ...]:
-    """One for each workload of ``kubectl get … -o json`` that people have added; ``maps`` say what it is told."""
+    """Return a service for each user workload in the output of ``kubectl get … -o json``.
+
+    ``maps`` holds the ConfigMaps from which the workloads get their settings.
+    """
     items = [it for it in listed.get("items") or () if isinstance(it, Mapping)]
     ways = [it for it in items if it.get("kind") in _WAYS]
     shared = owners(ways)
@@ -69,17 +72,19 @@ def services(
 
 
 def is_of_the_cluster(namespace: str) -> bool:
-    """Whether a namespace has what makes the cluster itself, by how those who make clusters name them."""
+    """Check whether a namespace belongs to the cluster itself, by common naming conventions."""
     return namespace in _ITS_OWN or namespace.startswith(_BEGIN) or namespace.endswith("-system")
 
 
 def _is_of_people(item: Mapping[str, Any]) -> bool:
-    """Whether it is a workload that is there for itself, and still there to work."""
+    """Check whether an object is a top-level workload that has not completed."""
     metadata, kind = item["metadata"], item.get("kind")
     if kind in _WAYS or metadata["name"] == OURS:
         return False
     if kind == "ReplicationController":
-        return not metadata.get("ownerReferences")  # Else a release of something.
+        return not metadata.get(
+            "ownerReferences"
+        )  # An owned one is a revision of another workload.
     if kind != "Job":
         return True
     status = item.get("status") or {}
@@ -129,7 +134,7 @@ def _service(
 
 
 def _may_grow(workload: Mapping[str, Any], program: str) -> bool:
-    """Whether one pod more surely does no harm: several run already, keep nothing, and are nobody else's."""
+    """Check whether adding a pod is safe: the workload has several, is stateless and not GitOps."""
     volumes = workload["spec"]["template"]["spec"].get("volumes") or ()
     keeps_data = any("persistentVolumeClaim" in it for it in volumes) or kind_of(program)[1]
     several = workload["spec"].get("replicas", 1) > 1
@@ -145,7 +150,7 @@ def _leads_to(service: Mapping[str, Any], namespace: str, labels: Mapping[str, s
 
 
 def _done(job: Mapping[str, Any]) -> str:
-    """Empty while it does its work."""
+    """Return a description of a job's state, or an empty string while it is running."""
     status = job.get("status") or {}
     if status.get("active"):
         return ""

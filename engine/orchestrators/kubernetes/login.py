@@ -1,4 +1,4 @@
-"""What keeps a user from his cluster, in words, with what he can do about it (pure)."""
+"""Explanations and fixes for errors in accessing a cluster. No I/O."""
 
 import re
 import shlex
@@ -21,11 +21,11 @@ _LOGINS = {
     "doctl": "doctl auth init",
     "tsh": "tsh login",
 }
-"""By the program that a kubeconfig has give tokens, as the clouds' own commands write it there."""
+"""The login command for each credential plugin that the cloud providers' tools put in a kubeconfig."""
 _NO_PLUGIN = re.compile(r"exec: executable ([\w.+-]+) not found")
 _AHEAD = re.compile(r"not yet valid: current time \S+ is before")
 _SLOW = re.compile(r"kubectl does not answer within \d+ s")
-"""Our own words."""
+"""Matches Incident Commander's own timeout message."""
 _FORBIDDEN = re.compile(
     r'User "([\w.@:/+-]+)" cannot \w+ resource "([\w/-]+)"(?: in API group "([\w.-]*)")?'
     r'(?: in the namespace "([\w.-]+)")?'
@@ -34,13 +34,13 @@ _ACCOUNT = "system:serviceaccount:"
 
 
 def login_of(user: Mapping[str, Any]) -> str:
-    """How whoever is this ``user`` of a kubeconfig logs in; empty where that is not known."""
+    """Return the login command for a kubeconfig ``user``, or an empty string if it is unknown."""
     program = str((user.get("exec") or {}).get("command") or "").rpartition("/")[2]
     return _LOGINS.get(program, "")
 
 
 class Refusal(NamedTuple):
-    """One kind of things that somebody may not read."""
+    """A kind of resource that a user is not permitted to read."""
 
     user: str
     kind: str
@@ -50,29 +50,29 @@ class Refusal(NamedTuple):
 
     @property
     def asked(self) -> str:
-        """The kind as ``kubectl get`` takes it."""
+        """The kind as an argument for ``kubectl get``."""
         return f"{self.kind}.{self.group}" if self.group else self.kind
 
 
 def refusals_in(complaint: str) -> tuple[Refusal, ...]:
-    """All of them; ``kubectl`` lists what may be read beside them."""
+    """Return all permission denials in the error output of ``kubectl``."""
     return tuple(Refusal(*it) for it in _FORBIDDEN.findall(complaint))
 
 
 def home_of(user: str) -> str:
-    """The namespace of an account that programs use; empty for a person's."""
+    """Return the namespace of a service account, or an empty string for a human user."""
     return user.removeprefix(_ACCOUNT).partition(":")[0] if user.startswith(_ACCOUNT) else ""
 
 
 def what_is_refused(refusals: Sequence[Refusal], context: Context) -> tuple[str, str]:
-    """That in words, and the command that grants it."""
+    """Return a description of the denials, and the command that grants the permission."""
     kinds = ", ".join(dict.fromkeys(it.kind for it in refusals))
     user, place = refusals[0].user, refusals[0].place or context.namespace
     return f"{user} may not read {kinds}", _grant(user, place)
 
 
 def objection_in(complaint: str, context: Context) -> tuple[str, str]:
-    """What ``kubectl`` complains of, and the command that mends it or says more."""
+    """Return an explanation of a ``kubectl`` error, and a command that fixes or diagnoses it."""
     asked = shlex.join(("kubectl", "--context", context.name, "get", "pods"))
     program = _NO_PLUGIN.search(complaint)
     if program:
@@ -98,7 +98,7 @@ def objection_in(complaint: str, context: Context) -> tuple[str, str]:
 
 
 def _grant(user: str, namespace: str) -> str:
-    """What whoever runs the cluster gives for it: Kubernetes' own role for readers, which sees no secrets."""
+    """Return the admin command that grants the built-in ``view`` role, which excludes Secrets."""
     who = f"--user={user}"
     if user.startswith(_ACCOUNT):
         who = f"--serviceaccount={user.removeprefix(_ACCOUNT)}"

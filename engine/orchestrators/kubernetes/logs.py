@@ -1,4 +1,4 @@
-"""The logs of pods, by ``kubectl`` (pure)."""
+"""The ``kubectl`` commands that follow pod logs. No I/O."""
 
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
@@ -11,7 +11,10 @@ __all__ = ["follow", "kubectl_logs"]
 def follow(
     binding: Kubernetes, speaks: Callable[[], str] | None = None
 ) -> tuple[str, Callable[[int], Sequence[str]]]:
-    """One process for each workload, at the pod that ``speaks``; where nobody knows, at one that kubectl chooses."""
+    """Return the name of a workload's log and a function that builds the command to follow it.
+
+    ``speaks`` returns the pod to follow. Without it, ``kubectl`` chooses a pod.
+    """
     kind, name = binding.kind.lower(), binding.deployment
 
     def argv(since_s: int) -> Sequence[str]:
@@ -32,7 +35,7 @@ def kubectl_logs(
     kind: str = "deployment",
     container: str = "",
 ) -> Callable[[int], Sequence[str]]:
-    """Follows a pod of a workload."""
+    """Return a function that builds the ``kubectl logs`` command for a start time."""
     where = [f"--namespace={namespace}"] if namespace else []
     where += [f"--context={context}"] if context else []
 

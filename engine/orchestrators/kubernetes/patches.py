@@ -1,4 +1,4 @@
-"""Whether a Deployment may be changed by us, and the patch that does it (pure)."""
+"""Checks whether a Deployment may be changed, and the patches that change it. No I/O."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -13,11 +13,11 @@ from engine.vocabulary import Action, Deploy, RestartService
 
 OURS = "incident-commander"
 UNPROVEN_MS = 600_000
-"""A release that went live since then, and none of whose pods works, has not shown that it can."""
+"""A release that is newer than this and has no working pod counts as never having worked."""
 FLUX = "flux-client-side-apply"
-"""What another manager adds to a template Flux removes, which would restart everything once more."""
+"""Flux removes template fields of other managers, which would restart all pods a second time."""
 BY_LABEL = "app.kubernetes.io/instance"
-"""By this alone Argo CD may know what it owns, and others write it, too."""
+"""Argo CD may track ownership by this label alone, but other tools set it too."""
 _OWNERS = {
     "argocd.argoproj.io/tracking-id": "Argo CD",
     "argocd.argoproj.io/instance": "Argo CD",
@@ -27,7 +27,7 @@ _OWNERS = {
 
 
 def marked(deployment: Deployment, managers: Iterable[str]) -> Deployment:
-    """The same with Argo CD's mark, where it is among those who changed it."""
+    """Return ``deployment`` with Argo CD's annotation if Argo CD is among its field managers."""
     if not any(it.startswith("argocd") for it in managers):
         return deployment
     metadata = deployment.metadata
@@ -37,26 +37,26 @@ def marked(deployment: Deployment, managers: Iterable[str]) -> Deployment:
 
 
 def owner_of(deployment: Deployment) -> str:
-    """Who would put it back to what a repository says; empty when nobody would."""
+    """Return the GitOps tool that would revert changes to ``deployment``, or an empty string."""
     metadata = deployment.metadata
     return owner_in({"labels": metadata.labels, "annotations": metadata.annotations})
 
 
 def owner_in(metadata: Mapping[str, Any]) -> str:
-    """The same of ``metadata`` as the API has it."""
+    """Return the GitOps tool that raw API ``metadata`` names, or an empty string."""
     marks = {**(metadata.get("labels") or {}), **(metadata.get("annotations") or {})}
     return next((owner for mark, owner in _OWNERS.items() if mark in marks), "")
 
 
 def manager_for(deployment: Deployment) -> str:
-    """In whose name its fields are changed."""
+    """Return the field manager name to use when patching ``deployment``."""
     return FLUX if owner_of(deployment) == "Flux" else OURS
 
 
 def objection_to(
     rollout: Rollout, action: Action, binding: Kubernetes, now_ms: int | None = None
 ) -> str:
-    """Why ``action`` is a person's to do, with his next step; empty when it is not."""
+    """Return why ``action`` is left to an operator, with the next step, or an empty string."""
     rollouts = f"{' '.join(binding.kubectl)} rollout"
     name = binding.workload
     if rollout.deployment.spec.paused:
@@ -71,7 +71,7 @@ def objection_to(
     if rollout.is_under_way:
         return f"another rollout is under way; see {rollouts} status {name}, or: {rollouts} undo {name}"
     live = release_of(rollout.deployment.spec.template)
-    # What never ran was never seen with a release.
+    # A workload that never ran has no known release.
     if not isinstance(action, Deploy) and action.generation.release not in ("", live):
         return "another release was put live just now"
     if isinstance(action, RestartService):
@@ -89,9 +89,9 @@ def objection_to(
 
 
 def _would_hide(rollout: Rollout, now_ms: int) -> bool:
-    """Whether ``rollout undo`` would lead back to a release that does not work, once that is restarted.
+    """Check whether a restart would make ``rollout undo`` return to a release that does not work.
 
-    Each restart is a revision, and people go back by one.
+    Each restart creates a revision, and operators usually go back by one.
     """
     live = release_of(rollout.deployment.spec.template)
     releases = [release_of(it.spec.template) for it in rollout.sets]
@@ -103,13 +103,13 @@ def _would_hide(rollout: Rollout, now_ms: int) -> bool:
 
 
 def template_of(rollout: Rollout, release: str) -> Template | None:
-    """What was deployed as ``release``; None where the cluster has forgotten it."""
+    """Return the pod template of ``release``, or None if the cluster no longer has it."""
     templates = (it.spec.template for it in reversed(rollout.sets))
     return next((without_marks(it) for it in templates if release_of(it) == release), None)
 
 
 def wanted_template(rollout: Rollout, action: Action, now: str) -> Template:
-    """What has to be live after ``action``; ``now`` makes a restart differ from the run before it."""
+    """Return the pod template that ``action`` should deploy. A restart is stamped with ``now``."""
     if isinstance(action, RestartService):
         template = rollout.deployment.spec.template
         metadata = template.get("metadata") or {}
@@ -123,12 +123,12 @@ def wanted_template(rollout: Rollout, action: Action, now: str) -> Template:
 def patch(
     deployment: Deployment, before: Mapping[str, Any], after: Mapping[str, Any], order: str
 ) -> list[dict[str, Any]]:
-    """A JSON patch (RFC 6902) that the cluster refuses when anybody else has changed the template.
+    """Return a JSON patch (RFC 6902) that fails if the template was changed meanwhile.
 
-    It leaves the number of replicas to whoever sets that.
+    The patch does not touch the number of replicas.
     """
     marks = "/metadata/annotations"
-    # Nothing can be added to what is not there: a StatefulSet may have no annotations at all.
+    # A StatefulSet may have no annotations map, so create it before adding to it.
     none: list[dict[str, Any]] = [
         {"op": "test", "path": marks, "value": None},
         {"op": "add", "path": marks, "value": {}},

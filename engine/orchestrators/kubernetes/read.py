@@ -1,4 +1,4 @@
-"""Workloads of Kubernetes, by ``kubectl``: their state in one call for a namespace."""
+"""Reading of the state of Kubernetes workloads, with one ``kubectl`` call for each namespace."""
 
 import asyncio
 import re
@@ -59,54 +59,53 @@ AROUND = {
         _JSON,
     ),
 }
-"""What is asked, beside the pods, to know why some of them do not work. Never Secrets: whoever may list them has their values."""
+"""Additional queries for diagnosing failing pods. Secrets are never listed, because that would expose their values."""
 AROUND_EVERY_S = 60.0
-"""While all of them work: a Service may lose them all the same."""
+"""Interval of the additional queries while all pods work. A Service may still lose its pods."""
 NEWS_S = 600.0
-"""Whoever has not worked for longer is asked about as seldom: it may stay so for weeks."""
+"""A failure that has lasted longer is queried at the normal interval, because it may last weeks."""
 _REFUSED = re.compile(r'cannot list resource "([a-z]{1,60})"')
 
 log = structlog.get_logger()
 
 
 def watch(binding: Kubernetes) -> tuple[str, ...]:
-    """What speaks when pods of the namespace change."""
+    """Return the command that prints a line whenever a pod in the namespace changes."""
     return (*binding.kubectl, "get", "pods", "--watch-only", "--output=name")
 
 
 def source(binding: Kubernetes) -> tuple["Deployments", Sequence[str]]:
-    """All of the binding's namespace."""
+    """Return the reader for the binding's namespace and the command that watches for changes."""
     return (Jobs() if binding.is_job else Deployments()), watch(binding)
 
 
 class Deployments:
-    """The state of all Deployments of one namespace."""
+    """Reads the state of all bound workloads of one namespace."""
 
     def __init__(self) -> None:
-        """Begin with nothing known of what is around the pods."""
         self._around: dict[str, str] = {}
         self._asked_s: dict[str, float] = {}
-        """When each of it was asked, or the first look."""
+        """When each additional query last ran, or else the time of the first poll."""
         self._read_s: dict[str, float] = {}
-        """When it was answered last."""
+        """When each additional query last succeeded."""
         self._own: frozenset[str] = frozenset()
-        """Kinds that each look asks for anyway."""
+        """The kinds that every poll reads anyway."""
         self._ailed = False
         self._ailing: frozenset[str] = frozenset()
         self._ailing_s = float("inf")
-        """Since when these are the ones that do not work."""
+        """When the set of failing workloads last changed."""
         self._unread: set[str] = set()
         self._unheeded: dict[str, Unheeded] = {}
         self._took_ms: dict[str, int] = {}
-        """By workload, how long its pods took to start when they did last."""
+        """For each workload, how long its pods last took to start."""
         self._said: dict[str, tuple[Complaint, ...]] | None = None
-        """What was said last; None before the first look."""
+        """The latest findings, or None before the first poll."""
 
     async def look(self, bindings: Mapping[str, Kubernetes]) -> dict[str, Look | Unreadable]:
-        """What the cluster says of each.
+        """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: it does not answer.
+            Unreadable: The cluster does not respond.
         """
         one = next(iter(bindings.values()))
         self._own = _without_groups(_asked(bindings.values()))
@@ -122,7 +121,8 @@ class Deployments:
         if ailing != self._ailing:
             self._ailing, self._ailing_s = ailing, asyncio.get_running_loop().time()
         told = self._said
-        # Who begins to start is told of at once: why it does not work is for the next look, if it still does not.
+        # Report a workload that has just begun to start at once. If it still fails, the next poll
+        # diagnoses it.
         if told is None or not new or any(looks[it].phase is not Phase.STARTING for it in new):
             told = await self._complaints(one, printed, there, ail=bool(ailing))
             self._said = told
@@ -142,7 +142,7 @@ class Deployments:
     async def _complaints(
         self, one: Kubernetes, printed: str, bindings: Mapping[str, Kubernetes], *, ail: bool
     ) -> dict[str, tuple[Complaint, ...]]:
-        """By service, why its pods do not work."""
+        """Return, for each service, why its pods do not work."""
         now_s = asyncio.get_running_loop().time()
         due = [name for name in AROUND if self._is_due(name, now_s, ail=ail)]
         told = await asyncio.gather(*(self._ask_around(one, name) for name in due))
@@ -151,14 +151,14 @@ class Deployments:
                 self._read_s[name] = now_s
             if printed_now or now_s - self._read_s.get(name, now_s) >= AROUND_EVERY_S:
                 self._around[name] = printed_now
-            # One question without an answer mends nothing.
+            # A single failed query does not discard the previous result.
             self._around.setdefault(name, "")
         self._asked_s |= dict.fromkeys(due, now_s)
         self._ailed = ail
         services = {f"{it.kind} {it.deployment}": name for name, it in bindings.items()}
         around = [told for name, told in self._around.items() if ail or name != _OTHERS]
         is_whole = bool(self._around.get(_SETTINGS)) and _SETTINGS not in self._unread
-        # Of a large namespace it takes seconds, in which orders have to be obeyed.
+        # Use a thread: a large namespace takes seconds, and the actuator must stay responsive.
         unheeded = {title: it.since_ms for title, it in self._unheeded.items()}
         texts = [printed, *around]
         judged = asyncio.to_thread(
@@ -169,10 +169,10 @@ class Deployments:
         return why
 
     def _is_due(self, name: str, now_s: float, *, ail: bool) -> bool:
-        """Whether to ask again: once a minute, and at each look when pods have begun not to work.
+        """Check whether an additional query is due: once a minute, or every poll for a new failure.
 
-        Settings may be megabytes. They are read when something begins to fail, and then once a minute.
-        Whoever else works here is asked for only while pods fail, and never more than once a minute.
+        ConfigMaps may be megabytes, so they are read when a failure begins and then once a minute.
+        Other workloads and webhooks are read only while pods fail, and at most once a minute.
         """
         if name == _OTHERS:
             return ail and now_s - self._asked_s.get(name, -AROUND_EVERY_S) >= AROUND_EVERY_S
@@ -182,7 +182,7 @@ class Deployments:
         return now_s - self._asked_s.setdefault(name, now_s) >= AROUND_EVERY_S
 
     async def _ask_around(self, one: Kubernetes, name: str) -> str:
-        """Empty where nothing of it may be read: pods alone say a good part."""
+        """Run an additional query. Return an empty string if it fails, since it is optional."""
         asked, *flags = AROUND[name]
         kinds = [it for it in asked.split(",") if _without_groups(it).isdisjoint(self._own)]
         try:
@@ -192,10 +192,10 @@ class Deployments:
             return ""
         refused = ", ".join(dict.fromkeys(_REFUSED.findall(said.errors)))
         self._say(name, f"it may not list {refused}" if refused else said.why)
-        return said.output  # Of several kinds, those that may be read.
+        return said.output  # If only some kinds are readable, this contains those.
 
     def _say(self, name: str, why: str) -> None:
-        """Say once that something cannot be read."""
+        """Log once that ``name`` cannot be read. An empty ``why`` resets that."""
         if why and name not in self._unread:
             mend = "main.py connect --rights"
             log.warning("cluster_unread", what=name, why=why, mend=mend)
@@ -203,20 +203,19 @@ class Deployments:
 
 
 class Jobs(Deployments):
-    """The same of all Jobs and CronJobs."""
+    """Reads the state of all bound Jobs and CronJobs of one namespace."""
 
     def __init__(self) -> None:
-        """Begin with nothing known of why any of them fails."""
         super().__init__()
         self._told: dict[str, tuple[Complaint, ...]] = {}
         self._told_of: object = None
         self._told_s = 0.0
 
     async def look(self, bindings: Mapping[str, Kubernetes]) -> dict[str, Look | Unreadable]:
-        """What the cluster says of each.
+        """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: it does not answer.
+            Unreadable: The cluster does not respond.
         """
         one = next(iter(bindings.values()))
         self._own = _without_groups(ASKED)
@@ -230,11 +229,12 @@ class Jobs(Deployments):
             for name, it in looks.items()
             if not it.alive and it.phase is not Phase.ENDED
         }
-        # What failed stays so until its next run, perhaps for a day: the reason is not asked for all the time.
+        # A Job stays failed until the next one runs, perhaps for a day, so do not diagnose it on
+        # every poll.
         now_s, seen = asyncio.get_running_loop().time(), (hash(said.output), *ill)
         if seen != self._told_of or now_s - self._told_s >= AROUND_EVERY_S:
             told = await self._complaints(one, said.output, ill, ail=True) if ill else {}
-            # What is said of a run before the newest is no word about that one, which is only beginning.
+            # Findings about an earlier Job do not apply to a new one that is only starting.
             self._told = {
                 name: tuple(
                     it
@@ -265,19 +265,19 @@ def _judged(
     is_whole: bool,
     unheeded: Mapping[str, int],
 ) -> tuple[dict[str, tuple[Complaint, ...]], int]:
-    """By service, why its pods do not work; and how many objects could not be read, or were too many."""
+    """Return the findings for each service, and the number of objects that were skipped."""
     things = msgspec.structs.replace(
         things_in(filter(None, printed)), is_whole=is_whole, unheeded=unheeded
     )
     try:
         return complaints_in(things, services, now_ms), things.dropped
     except (AttributeError, KeyError, TypeError, ValueError):
-        # A part of an object has a form that Kubernetes does not give it. How pods are is known all the same.
+        # An object has an unexpected structure. The state of the pods is still known.
         return {}, things.dropped + 1
 
 
 def _asked(bindings: Iterable[Kubernetes]) -> str:
-    """The kinds of workloads that are bound, with their parts."""
+    """Return the kinds to query for the bound workloads, including their pods and revisions."""
     asked = "deployments,replicasets,pods"
     kinds = {it.kind for it in bindings}
     if not kinds.isdisjoint(("StatefulSet", "DaemonSet")):
@@ -286,12 +286,12 @@ def _asked(bindings: Iterable[Kubernetes]) -> str:
 
 
 def _without_groups(asked: str) -> frozenset[str]:
-    """Kinds by their names alone: ``jobs`` for ``jobs.batch``."""
+    """Return the kinds without their API groups, such as ``jobs`` for ``jobs.batch``."""
     return frozenset(it.partition(".")[0] for it in asked.split(","))
 
 
 async def _printed(one: Kubernetes, *bindings: Kubernetes) -> str:
-    """The workloads of a namespace, with their parts: of those kinds that are bound."""
+    """Return the ``kubectl get`` output for the bound kinds of workload, with pods and revisions."""
     argv = (*one.kubectl, "get", _asked(bindings or (one,)))
     try:
         said = await tools.run((*argv, "--output=json"), ANSWER_WITHIN_S)
@@ -312,11 +312,11 @@ def _workloads_in(printed: str) -> dict[tuple[str, str], Rollout]:
 
 
 async def rollout_of(binding: Kubernetes) -> Rollout:
-    """A workload with its parts, as it is now.
+    """Return the current state of a workload with its pods and revisions.
 
     Raises:
-        Refused: there is none.
-        Unreadable: the cluster does not answer.
+        Refused: There is no such workload.
+        Unreadable: The cluster does not respond.
     """
     found = _workloads_in(await _printed(binding))
     if (binding.kind, binding.deployment) not in found:

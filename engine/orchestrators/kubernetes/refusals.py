@@ -1,4 +1,4 @@
-"""What it means that ``kubectl`` got no answer from a cluster (pure)."""
+"""Classification of ``kubectl`` errors. No I/O."""
 
 import re
 
@@ -8,7 +8,7 @@ _LOGIN = (
     r"unauthorized|must be logged in|provide credentials|getting credentials|expired certificate"
     r"|token (has|is) expired|certificate has expired(?! or)|refresh token|invalid_grant"
 )
-"""By the API server, and by the plugins that give tokens."""
+"""Authentication errors from the API server and from credential plugins."""
 _MEANS = (
     (_LOGIN, "its login has ended"),
     (r"too many requests|try again later", "it has too much to do"),
@@ -17,21 +17,21 @@ _MEANS = (
         "nobody answers",
     ),
 )
-"""What people can do something about, by the words of the tool and of its library."""
+"""Patterns in the errors of ``kubectl`` and its client library, each with an actionable explanation."""
 _TOO_OLD = re.compile(r"continue (parameter|token)|too old", re.IGNORECASE)
 
 
 def why_silent(said: str) -> str:
-    """Why the state of a cluster is not known, by what ``kubectl`` said."""
+    """Return why the cluster's state is unknown, based on the error output of ``kubectl``."""
     found = (meant for words, meant in _MEANS if re.search(words, said, re.IGNORECASE))
     return f"the cluster tells nothing: {next(found, 'kubectl fails')}; {said}"
 
 
 def has_no_login(said: str) -> bool:
-    """Whether whoever asks has to log in anew."""
+    """Check whether an error means that the user must log in again."""
     return re.search(_LOGIN, said, re.IGNORECASE) is not None
 
 
 def is_cut_short(errors: str) -> bool:
-    """Whether a list in pages has ended half-way, as the cluster has forgotten the state that it was of."""
+    """Check whether a paginated list failed because its continue token expired."""
     return bool(_TOO_OLD.search(errors))

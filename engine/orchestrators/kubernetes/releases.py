@@ -1,4 +1,4 @@
-"""What a release of a Deployment is called: the same for a restart, another for other settings (pure)."""
+"""Release names of Deployments, which change with the settings but not with a restart. No I/O."""
 
 import hashlib
 from collections.abc import Mapping
@@ -14,10 +14,10 @@ DIGEST_DIGITS = 8
 
 
 def release_of(template: Mapping[str, Any]) -> str:
-    """The first image's tag, and a digest of all that is deployed with it.
+    """Return a template's release name: the first image's tag and a digest of the template.
 
-    Other settings are another release, and a restart is none. A tag alone may be moved: ``latest`` would be
-    rolled back to itself.
+    Changed settings make a new release, but a restart does not. The tag alone is not enough,
+    because tags can move: ``latest`` would be rolled back to itself.
     """
     plain = without_marks(template)
     metadata = dict(plain.get("metadata") or {})
@@ -36,19 +36,19 @@ def release_of(template: Mapping[str, Any]) -> str:
 
 
 def without_marks(template: Mapping[str, Any]) -> Template:
-    """A ReplicaSet's template as its Deployment had it."""
+    """Return a ReplicaSet's template as it was in the Deployment, without the hash label."""
     metadata = dict(template.get("metadata") or {})
     labels = {k: v for k, v in (metadata.get("labels") or {}).items() if k != "pod-template-hash"}
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
 def are_other_pods(before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
-    """Whether two templates make other pods: also where only a restart lies between them."""
+    """Check whether two templates differ, even if only by a restart."""
     return _plain(before) != _plain(after)
 
 
 def _plain(template: Mapping[str, Any]) -> Template:
     plain = without_marks(template)
-    # Some versions of the API write that there is none.
+    # Some API versions write a null creation timestamp.
     metadata = {k: v for k, v in plain["metadata"].items() if k != "creationTimestamp"}
     return {**plain, "metadata": metadata}

@@ -1,4 +1,4 @@
-"""An account of a cluster that reads its namespaces and changes exactly the workloads that are bound (pure)."""
+"""RBAC manifests for an account that reads namespaces and changes only bound workloads. No I/O."""
 
 import json
 import shlex
@@ -59,11 +59,11 @@ _ON_EACH = """  - {{apiGroups: [apps], resources: [{kind}s], verbs: [get, list, 
 _ON_COUNTED = "  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}"
 _ON_STUCK = '  - {{apiGroups: [""], resources: [pods], resourceNames: {names}, verbs: [delete]}}'
 MOST_NAMED = 10
-"""Pods of a StatefulSet that may be ended: it waits for ever for one that does not work."""
+"""Number of a StatefulSet's pods that may be deleted. It would wait forever for a failing one."""
 
 
 def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[Right]:
-    """What is needed, for each cluster by itself: one account looks after all its namespaces."""
+    """Yield the permissions needed in each cluster. One account covers all its namespaces."""
     found: dict[str, list[Kubernetes]] = {}
     for it in bindings:
         found.setdefault(it.context, []).append(it)
@@ -73,14 +73,14 @@ def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[Right]:
         )
         done = f"restart, roll back and scale {kinds}" if kinds else "watch workloads"
         places = list(dict.fromkeys(it.namespace for it in here))
-        # What is applied with a namespace may be of no other one.
+        # ``kubectl apply --namespace`` rejects objects of other namespaces.
         kubectl = here[0].kubectl if len(places) == 1 else here[0].anywhere
         what = f"{done} of {' and '.join(places)}"
         yield Right(what, " ".join((*kubectl, "apply", "-f", "-")), role_for(here))
 
 
 def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
-    """The commands that take away what people have applied for ``bindings``."""
+    """Yield the commands that remove the permissions that were granted for ``bindings``."""
     places = {it.kubectl: it for it in bindings}
     clusters: dict[tuple[str, ...], list[str]] = {}
     for kubectl, it in places.items():
@@ -88,19 +88,22 @@ def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
         own = ("delete", "serviceaccount,role,rolebinding", ACCOUNT, "--ignore-not-found")
         yield shlex.join((*kubectl, *own))
     for kubectl, homes in clusters.items():
-        # Which of them is the account's home depends on what was found first.
+        # The account may be in any of these namespaces, depending on which was discovered first.
         bound = (f"clusterrolebinding/{ACCOUNT}-of-{home}" for home in homes)
         all_of_it = ("delete", f"clusterrole/{ACCOUNT}", *bound, "--ignore-not-found")
         yield shlex.join((*kubectl, *all_of_it))
 
 
 def role(namespace: str, deployments: Iterable[str]) -> str:
-    """A Role that reads a namespace and changes exactly ``deployments``, with an account that has it."""
+    """Return an account and a Role that reads a namespace and changes only ``deployments``."""
     return _roles({namespace: {"deployment": deployments}}, namespace)
 
 
 def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
-    """The same for workloads of any kind, of one namespace or several; the account is of ``home``, or of the first."""
+    """Return an account and Roles for workloads of any kind, in one or more namespaces.
+
+    The account is created in ``home``, or else in the namespace of the first binding.
+    """
     names: dict[str, dict[str, list[str]]] = {}
     for it in bindings:
         own = names.setdefault(it.namespace, {})
@@ -110,7 +113,7 @@ def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
 
 
 def _roles(places: Mapping[str, Mapping[str, Iterable[str]]], home: str) -> str:
-    """One account, and a Role in each of ``places`` that it has."""
+    """Return the manifests for one account and its Role in each namespace of ``places``."""
     own = [
         _IN_EACH.format(account=ACCOUNT, namespace=place, home=home, workloads=_rules(workloads))
         for place, workloads in places.items()
@@ -120,7 +123,7 @@ def _roles(places: Mapping[str, Mapping[str, Iterable[str]]], home: str) -> str:
 
 
 def _rules(workloads: Mapping[str, Iterable[str]]) -> str:
-    """What may be done to the workloads of one namespace, by their kinds."""
+    """Return the RBAC rules for the workloads of one namespace, which are given by kind."""
     rules = [
         _ON_EACH.format(kind=kind, names=json.dumps(sorted(set(names))))
         for kind, names in workloads.items()

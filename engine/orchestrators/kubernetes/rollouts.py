@@ -1,6 +1,6 @@
-"""A workload with its releases and pods, and what they tell of the service that it is (pure).
+"""The state of a service, derived from its workload's revisions and pods. No I/O.
 
-StatefulSets and DaemonSets are read as Deployments are: their ControllerRevisions stand for ReplicaSets.
+StatefulSets and DaemonSets are treated like Deployments, with ControllerRevisions in place of ReplicaSets.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -30,37 +30,37 @@ __all__ = [
 
 Owned = TypeVar("Owned", ReplicaSet, Pod)
 OVER = frozenset({"Failed", "Succeeded"})
-"""Phases of pods that run no more, and are replaced by others."""
+"""Phases of pods that have stopped running and get replaced."""
 
 
 class Seen(msgspec.Struct, frozen=True):
-    """What a namespace holds."""
+    """The workloads, revisions and pods that ``kubectl get`` lists for a namespace."""
 
     items: tuple[Deployment | ReplicaSet | Pod | Counted, ...]
 
 
 class Unheeded(NamedTuple):
-    """A workload whose newest order no controller has seen."""
+    """A workload whose latest generation no controller has observed."""
 
     seen: int
-    """The newest generation that one has: while that grows, somebody works."""
+    """The latest observed generation. While it increases, a controller is working."""
     since_ms: int
 
 
 class Rollout(msgspec.Struct, frozen=True):
-    """A workload with its parts."""
+    """A workload with its revisions and pods."""
 
     deployment: Deployment
-    """Or what else makes pods, in the same form."""
+    """The Deployment, or another kind of workload converted to that form."""
     sets: tuple[ReplicaSet, ...]
-    """By revision, the newest last."""
+    """The ReplicaSets, ordered by revision with the newest last."""
     pods: tuple[Pod, ...]
     by_hand: bool = False
-    """Whether its pods are replaced only when somebody deletes them."""
+    """Whether pods are replaced only when they are deleted manually."""
 
     @property
     def live(self) -> ReplicaSet | None:
-        """The release that serves: the newest one only when its pods are up, or nothing else is."""
+        """The revision that serves traffic. It is the newest only if its pods are up or no others are."""
         if not self.sets:
             return None
         *older, newest = self.sets
@@ -70,12 +70,12 @@ class Rollout(msgspec.Struct, frozen=True):
 
     @property
     def is_under_way(self) -> bool:
-        """Whether another release than the one that serves is on its way."""
+        """Whether a rollout to another revision is in progress."""
         return self.live is not None and (self.live is not self.sets[-1] or self.is_awaited)
 
     @property
     def is_awaited(self) -> bool:
-        """Whether the newest release has no pods of its own yet: under ``Recreate`` all others end before."""
+        """Whether the latest template has no ReplicaSet yet. ``Recreate`` first stops all old pods."""
         spec = self.deployment.spec
         if spec.paused or not self.sets or not self.deployment.status.observed_generation:
             return False
@@ -83,24 +83,24 @@ class Rollout(msgspec.Struct, frozen=True):
 
     @property
     def is_unheeded(self) -> bool:
-        """Whether no controller has seen yet what was ordered last."""
+        """Whether no controller has observed the latest generation yet."""
         it = self.deployment
         return it.status.observed_generation < it.metadata.generation
 
     @property
     def ready(self) -> int:
-        """How many pods of the newest release serve."""
+        """The number of ready pods of the newest revision."""
         newest = self.sets[-1].metadata.uid if self.sets else ""
         return sum(it.serves and it.metadata.belongs_to(newest) for it in self.pods)
 
     @property
     def is_complete(self) -> bool:
-        """Whether as many pods of the newest release are ready as there shall be."""
+        """Whether the newest revision has the desired number of ready pods."""
         return self.ready >= self.deployment.spec.replicas
 
     @property
     def is_given_up(self) -> bool:
-        """Whether the cluster itself says that no more pods will come by waiting."""
+        """Whether the cluster reports that the rollout has failed, so waiting brings no more pods."""
         status = self.deployment.status
         refused, goes_on = status.condition("ReplicaFailure"), status.condition("Progressing")
         return (refused is not None and refused.status == "True") or (
@@ -108,19 +108,19 @@ class Rollout(msgspec.Struct, frozen=True):
         )
 
     def pods_of(self, release: ReplicaSet) -> tuple[Pod, ...]:
-        """Those that run ``release``, or shall."""
+        """Return the pods that belong to ``release``."""
         return tuple(it for it in self.pods if it.metadata.belongs_to(release.metadata.uid))
 
 
 def rollouts_in(got: str) -> dict[str, Rollout]:
-    """By name, the Deployments among what ``kubectl get`` printed."""
+    """Return the Deployments in the output of ``kubectl get``, by name."""
     found = workloads_in(got).items()
     return {name: it for (kind, name), it in found if kind == "Deployment"}
 
 
 @uncollected()
 def workloads_in(got: str) -> dict[tuple[str, str], Rollout]:
-    """By kind and name, all that keeps pods running among what ``kubectl get`` printed."""
+    """Return the long-running workloads in the output of ``kubectl get``, by kind and name."""
     items = msgspec.json.decode(got, type=Seen).items
     pods = [it for it in items if isinstance(it, Pod) and not it.metadata.deletion_timestamp]
     sets = sorted(
@@ -143,7 +143,7 @@ def workloads_in(got: str) -> dict[tuple[str, str], Rollout]:
 
 
 def _by_owner(things: Iterable[Owned]) -> Mapping[str, Sequence[Owned]]:
-    """What belongs to each object, by its uid."""
+    """Group objects by the UID of their owner."""
     found: dict[str, list[Owned]] = {}
     for it in things:
         for uid in {owner.uid for owner in it.metadata.owner_references}:
@@ -154,12 +154,15 @@ def _by_owner(things: Iterable[Owned]) -> Mapping[str, Sequence[Owned]]:
 def unheeded_in(
     found: Mapping[tuple[str, str], Rollout], before: Mapping[str, Unheeded], now_ms: int
 ) -> dict[str, Unheeded]:
-    """By title such as ``Deployment orders``, what no controller has seen; ``before`` is what the last look found."""
+    """Return the workloads with an unobserved change, by title such as ``Deployment orders``.
+
+    ``before`` is the result of the previous poll.
+    """
     now = {}
     for (kind, name), it in found.items():
         if it.is_unheeded:
             title, seen = f"{kind} {name}", it.deployment.status.observed_generation
-            # What was never seen has waited since it was made.
+            # A workload that was never observed has been waiting since its creation.
             made_ms = 0 if seen else unix_ms(it.deployment.metadata.creation_timestamp)
             known = before.get(title)
             if known is None or known.seen != seen:
@@ -169,7 +172,7 @@ def unheeded_in(
 
 
 def look_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> Look:
-    """What is known of the service that a workload is; ``usual_ms`` is how long its pods took to start before."""
+    """Return the state of a workload's service. ``usual_ms`` is its pods' previous start time."""
     live, wanted = rollout.live, rollout.deployment.spec.replicas
     if live is None:
         phase = Phase.STARTING if wanted and not rollout.is_given_up else Phase.NONE
@@ -181,21 +184,22 @@ def look_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> Look:
     ends = [it.last_state.terminated for it in containers if it.last_state.terminated]
     last = max(ends, key=lambda end: end.finished_at or "", default=None)
     restarts = max((it.restart_count for it in containers), default=0)
-    # Nobody wanted a pod to go that was thrown out; each other new pod was somebody's wish, also beside one that
-    # had ended before it was made.
+    # An evicted pod was not replaced on purpose. Any other new pod was, even if another pod had
+    # exited before it was created.
     newest = max((it.metadata.creation_timestamp for it in pods), default="")
     ended = restarts and (last is None or not last.finished_at or last.finished_at >= newest)
     by_itself = ended or any(pod.status.phase == "Failed" for pod in all_of_it)
     made = min((it.metadata.creation_timestamp for it in pods), default="")
     return Look(
         bool(alive),
-        # Not its revision: that grows, too, when a change is taken back before any pod was replaced.
+        # Do not use the revision, which also increases if a change is reverted before any pod is
+        # replaced.
         f"{live.metadata.uid} {made}" if pods else "",
         started_ms=_since_ms(alive) or unix_ms(made),
         release=release_of((live.spec if pods else rollout.deployment.spec).template),
         exit="" if alive else _exit(pods or all_of_it, last),
         on_purpose=not alive and not wanted,
-        # Not all of them together: two pods that ended once are no loop.
+        # Use the maximum, not the sum: two pods that each exited once are not a crash loop.
         restarts=restarts,
         last_exit=last.how if alive and last else "",
         past=tuple(
@@ -213,7 +217,7 @@ def look_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> Look:
 
 
 def _coming(rollout: Rollout, live: ReplicaSet) -> ReleaseChange | None:
-    """Another release than the live one that has pods, none of which serves yet."""
+    """Return a release that is being rolled out and has pods, but is not live yet."""
     newest = rollout.sets[-1]
     made = min((it.metadata.creation_timestamp for it in rollout.pods_of(newest)), default="")
     release = release_of(newest.spec.template)
@@ -223,7 +227,7 @@ def _coming(rollout: Rollout, live: ReplicaSet) -> ReleaseChange | None:
 
 
 def _phase(rollout: Rollout, pods: Sequence[Pod]) -> Phase:
-    """What is under way where none of ``pods`` is ready yet: their first start, or the next of its tries."""
+    """Return the phase of a workload that has no ready pod: starting, retrying or none."""
     if any(pod.serves for pod in pods):
         return Phase.NONE
     if any(map(is_hurt, pods)):
@@ -234,7 +238,7 @@ def _phase(rollout: Rollout, pods: Sequence[Pod]) -> Phase:
 
 
 def _since_ms(pods: Iterable[Pod]) -> int:
-    """Since when one of ``pods`` has been running: one that ends again and again is not all of them."""
+    """Return the earliest start time of ``pods``, so that one crashing pod does not reset it."""
     starts = [
         max(unix_ms(it.state.running.started_at) for it in containers if it.state.running)
         for containers in (pod.status.container_statuses for pod in pods)

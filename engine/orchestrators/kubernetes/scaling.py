@@ -1,4 +1,4 @@
-"""Whether a Deployment may get another number of pods by us, and the patch that does it (pure)."""
+"""Checks whether a Deployment may be scaled, and the patch that scales it. No I/O."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ __all__ = ["Autoscaler", "autoscalers_in", "objection_to_scaling", "scaling_patc
 
 
 class Target(msgspec.Struct, frozen=True):
-    """What an autoscaler scales."""
+    """The workload that an autoscaler scales."""
 
     kind: str = ""
     name: str = ""
@@ -39,10 +39,10 @@ class _Listed(msgspec.Struct, frozen=True):
 
 
 def autoscalers_in(printed: str) -> tuple[Autoscaler, ...]:
-    """Those among what ``kubectl get`` printed.
+    """Parse the autoscalers in the output of ``kubectl get``.
 
     Raises:
-        DecodeError: it cannot be read.
+        DecodeError: The output cannot be parsed.
     """
     return msgspec.json.decode(printed, type=_Listed).items
 
@@ -53,9 +53,9 @@ def objection_to_scaling(
     binding: Kubernetes,
     autoscalers: tuple[Autoscaler, ...] | None,
 ) -> str:
-    """Why the number of pods is a person's to change, with his next step; empty when it is not.
+    """Return why scaling is left to an operator, with the next step, or an empty string.
 
-    ``autoscalers`` are those of the namespace, None where they may not be read.
+    ``autoscalers`` are those of the namespace, or None if they cannot be read.
     """
     owner = owner_of(rollout.deployment)
     if owner:
@@ -70,7 +70,7 @@ def objection_to_scaling(
                 f"to raise that: {' '.join(binding.kubectl)} edit {scaler}"
             )
     if int(action.new) < int(action.old):
-        return ""  # It goes back, whatever else is under way.
+        return ""  # Scaling back down is allowed even during a rollout.
     if rollout.deployment.spec.paused or rollout.is_under_way:
         rollouts = f"{' '.join(binding.kubectl)} rollout"
         return f"a rollout is paused or under way; see {rollouts} status {binding.workload}"
@@ -78,7 +78,7 @@ def objection_to_scaling(
 
 
 def scaling_patch(deployment: Deployment, old: str, new: str) -> list[dict[str, Any]]:
-    """A JSON patch (RFC 6902) that the cluster refuses when anybody else has changed the number."""
+    """Return a JSON patch (RFC 6902) that fails if the replica count was changed meanwhile."""
     return [
         {"op": "test", "path": "/metadata/uid", "value": deployment.metadata.uid},
         {"op": "test", "path": "/spec/replicas", "value": int(old)},

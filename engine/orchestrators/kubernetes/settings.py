@@ -1,4 +1,4 @@
-"""What a workload's containers are told when they start, out of its template and of ConfigMaps (pure).
+"""The environment and arguments of a workload, from its template and ConfigMaps. No I/O.
 
 Secrets are never read.
 """
@@ -12,18 +12,18 @@ from engine.orchestrators.found import Told
 __all__ = ["ConfigMaps", "config_maps_in", "told_in", "uses_config_maps"]
 
 NODE = "_node"
-"""The host of a pod's own node, whichever that will be; no service can have this name."""
+"""A placeholder for the host of the pod's own node. No service can have this name."""
 _OF_NODE = ("status.hostIP", "spec.nodeName")
 _REFERENCE = re.compile(r"\$\(([\w.-]+)\)")
 MOST_FILLED_IN = 253
-"""Characters of a variable within another, as a host has: else each could double the one before."""
+"""Maximum length of a substituted value, which is that of a host name. It prevents exponential expansion."""
 
 ConfigMaps = Mapping[tuple[str, str], Mapping[str, str]]
-"""By namespace and name, what they hold."""
+"""The data of each ConfigMap, by namespace and name."""
 
 
 def config_maps_in(listed: Mapping[str, Any]) -> ConfigMaps:
-    """Those that ``kubectl get configmaps -o json`` has printed."""
+    """Parse the output of ``kubectl get configmaps -o json``."""
     return {
         (str(it["metadata"].get("namespace", "")), str(it["metadata"]["name"])): it.get("data")
         or {}
@@ -32,12 +32,12 @@ def config_maps_in(listed: Mapping[str, Any]) -> ConfigMaps:
 
 
 def uses_config_maps(pod: Mapping[str, Any]) -> bool:
-    """Whether anything of a pod's ``spec`` comes out of one."""
+    """Check whether a pod's ``spec`` references a ConfigMap."""
     return "configMap" in str(pod)
 
 
 def texts_in(pod: Mapping[str, Any], namespace: str, maps: ConfigMaps) -> Iterator[str]:
-    """Its variables, each with its name, and its arguments."""
+    """Yield a pod's variables as ``NAME=value``, and its commands and arguments."""
     for container in (*pod["containers"], *(pod.get("initContainers") or ())):
         known: dict[str, str] = {}
         for source in container.get("envFrom") or ():
@@ -63,7 +63,7 @@ def _value(
 
 
 def _filled(text: str, known: Mapping[str, str]) -> str:
-    """``text`` with the variables that it names, as Kubernetes puts them in: ``http://$(HOST):8080``."""
+    """Expand variable references such as ``http://$(HOST):8080``, as Kubernetes does."""
 
     def value(found: re.Match[str]) -> str:
         held = known.get(found[1], found[0])
@@ -73,7 +73,7 @@ def _filled(text: str, known: Mapping[str, str]) -> str:
 
 
 def told_in(pod: Mapping[str, Any], namespace: str, maps: ConfigMaps) -> Told:
-    """All of it, with the files that are ConfigMaps."""
+    """Return a pod's startup settings: its variables, arguments and mounted ConfigMap files."""
     return Told(texts_in(pod, namespace, maps), _lines_in(pod, namespace, maps))
 
 

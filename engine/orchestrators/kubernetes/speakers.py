@@ -1,4 +1,4 @@
-"""Which pod of a workload has most to say (pure)."""
+"""Selection of the pod whose log is the most informative. No I/O."""
 
 from collections.abc import Sequence
 
@@ -8,13 +8,14 @@ from engine.orchestrators.kubernetes.state import ContainerStatus, Pod
 __all__ = ["speaker"]
 
 MAX_STREAMS = 5
-"""Containers that one ``kubectl logs`` follows, those included that only prepare a pod."""
+"""Maximum number of containers that one ``kubectl logs`` follows, including init containers."""
 
 
 def speaker(pods: Sequence[Pod]) -> str:
-    """A pod whose log is worth reading, with a container where it has too many; empty while none has begun.
+    """Return the pod whose log to follow, or an empty string if none has started.
 
-    Of several that work it is always the same.
+    A failing pod is preferred, and the choice among healthy pods is stable. If the pod has too many
+    containers, one container name is appended.
     """
     begun = [it for it in pods if any(map(_has_begun, _containers(it)))]
     if not begun:

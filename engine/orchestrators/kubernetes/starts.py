@@ -1,4 +1,4 @@
-"""How long pods may take to start, and whether one has failed at it (pure)."""
+"""Startup timeouts of pods, and detection of failed starts. No I/O."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -9,16 +9,16 @@ from engine.orchestrators.kubernetes.state import ContainerStatus, Pod, Spec, un
 __all__ = ["allowed_ms", "is_hurt", "step_ms", "took_ms", "wished_ms"]
 
 WAITS = frozenset({"", "ContainerCreating", "PodInitializing"})
-"""Why a container does not run yet that nothing is wrong with."""
+"""Waiting reasons that are normal for a container that is starting."""
 CORDONED = "unschedulable"
-"""What the scheduler says of nodes that somebody has closed for a while."""
+"""The word in a scheduler message that indicates cordoned nodes."""
 
 
 def is_hurt(pod: Pod) -> bool:
-    """Whether one of its containers has ended, or cannot be started."""
+    """Check whether one of a pod's containers has exited or cannot be started."""
     status = pod.status
     ended = (it for it in status.container_statuses if it.state.terminated or it.restart_count)
-    # Who prepares it for its work has to end.
+    # An init container is expected to exit, so only a non-zero exit code counts.
     failed = (
         it
         for it in status.init_container_statuses
@@ -38,7 +38,7 @@ def _containers(pod: Pod) -> Iterator[ContainerStatus]:
 
 
 def took_ms(pods: Sequence[Pod]) -> int:
-    """How long the quickest of ``pods`` took from being made to being ready; 0 where none is."""
+    """Return the shortest time from creation to readiness among ``pods``, or 0 if none is ready."""
     found = []
     for pod in pods:
         ready = pod.condition("Ready")
@@ -49,10 +49,11 @@ def took_ms(pods: Sequence[Pod]) -> int:
 
 
 def allowed_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
-    """How long the start of ``pods`` may take, counted from when they were made.
+    """Return how long ``pods`` may take to start, counted from their creation.
 
-    While some of them serve, as long as their workload allows. Else it is an outage, which has to be noticed: once
-    they run they may take not much longer than before, and to get there as long as any unknown start.
+    While some pods serve, this is the workload's progress deadline. Otherwise the service is down,
+    so the limit is tighter. Running pods may take only somewhat longer than before, and pods that
+    are not running yet get the default for an unknown start.
     """
     most_ms = spec.progress_deadline_seconds * 1_000
     if any(it.serves for it in pods):
@@ -72,18 +73,18 @@ def allowed_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
 
 
 def step_ms(spec: Spec, usual_ms: int) -> int:
-    """How long one pod may take once it runs, where they took ``usual_ms`` before; 0 where nobody knows."""
+    """Return how long a running pod may take to get ready. ``usual_ms`` is 0 if unknown."""
     known_ms = max(LEAST_START_MS, SLOWER_TIMES * usual_ms) if usual_ms else UNKNOWN_START_MS
     return max(known_ms, wished_ms(spec))
 
 
 def wished_ms(spec: Spec) -> int:
-    """How long whoever wrote the probes of its containers lets a pod start."""
+    """Return the longest startup time that the probes of a pod's containers allow."""
     return max(map(_wished_ms, spec.template.get("spec", {}).get("containers") or [{}]))
 
 
 def _finds_no_place(pod: Pod) -> bool:
-    """Whether no node takes it, and that is nobody's doing."""
+    """Check whether a pod fits no node for a reason other than cordoning."""
     placed = pod.condition("PodScheduled")
     if placed is None or placed.status != "False":
         return False

@@ -1,4 +1,4 @@
-"""Pods, Deployments and ReplicaSets in the form in which ``kubectl get -o json`` tells them (pure)."""
+"""Types for pods, Deployments and ReplicaSets in the output of ``kubectl get -o json``. No I/O."""
 
 from datetime import datetime
 from functools import lru_cache
@@ -9,18 +9,18 @@ import msgspec
 from engine.exit_codes import in_words
 
 REVISION = "deployment.kubernetes.io/revision"
-"""Grows with each release, roll back and restart, and with nothing else."""
+"""The revision annotation. Only a release, a rollback or a restart increases it."""
 ORDER = "incident-commander/order"
 DEADLINE_S = 600
-"""So long Kubernetes waits for a step of a rollout where nobody has set another time."""
+"""Kubernetes' default progress deadline for a rollout."""
 MAX_TIMES = 16_384
-"""That are remembered from look to look: most things are asked when they were made many times."""
+"""Number of parsed timestamps to cache. The same ones are parsed on every poll."""
 Template = dict[str, Any]
-"""A pod's template as the API has it: compared and put back as a whole, never read for meaning."""
+"""A raw pod template. It is compared and restored as a whole, not interpreted."""
 
 
 class Owner(msgspec.Struct, frozen=True, rename="camel"):
-    """Whose part something is."""
+    """A reference to the owner of an object."""
 
     uid: str = ""
     kind: str = ""
@@ -28,14 +28,14 @@ class Owner(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class ManagedFields(msgspec.Struct, frozen=True):
-    """Who changed something last, for each that ever did."""
+    """The record of one field manager's latest change to an object."""
 
     time: str | None = ""
     subresource: str = ""
 
 
 class Metadata(msgspec.Struct, frozen=True, rename="camel"):
-    """``metadata`` of anything."""
+    """``metadata`` of any object."""
 
     name: str = ""
     namespace: str = ""
@@ -47,23 +47,23 @@ class Metadata(msgspec.Struct, frozen=True, rename="camel"):
     creation_timestamp: str = ""
     deletion_timestamp: str = ""
     finalizers: tuple[str, ...] = ()
-    """What has to be done before it is removed, each named by who does it."""
+    """The cleanup steps that must finish before the object is deleted."""
     managed_fields: tuple[ManagedFields, ...] = ()
 
     @property
     def changed_ms(self) -> int:
-        """When somebody changed it last, not its state; 0 where that is not told."""
+        """When the object was last changed, not counting its status, or 0 if unknown."""
         times = (it.time or "" for it in self.managed_fields if not it.subresource)
         return max(map(unix_ms, times), default=0)
 
     @property
     def revision(self) -> int:
-        """Which release, roll back or restart it was, counted from the first."""
+        """The revision number, which counts releases, rollbacks and restarts."""
         said = self.annotations.get(REVISION, "")
         return int(said) if said.isdecimal() and len(said) < 19 else 0
 
     def belongs_to(self, uid: str) -> bool:
-        """Whether it is a part of ``uid``."""
+        """Check whether the object is owned by ``uid``."""
         return any(owner.uid == uid for owner in self.owner_references)
 
 
@@ -74,7 +74,7 @@ class Spec(msgspec.Struct, frozen=True, rename="camel"):
     paused: bool = False
     template: Template = {}
     progress_deadline_seconds: int = DEADLINE_S
-    """So long each step of a rollout may take, by the wish of whoever wrote it."""
+    """The configured time that each step of a rollout may take."""
 
 
 class Status(msgspec.Struct, frozen=True, rename="camel"):
@@ -86,7 +86,7 @@ class Status(msgspec.Struct, frozen=True, rename="camel"):
     conditions: tuple["Condition", ...] = ()
 
     def condition(self, kind: str) -> "Condition | None":
-        """What is said of ``Progressing``, ``Available`` and their like."""
+        """Return the condition of type ``kind``, such as ``Progressing`` or ``Available``, or None."""
         return next((it for it in self.conditions if it.type == kind), None)
 
 
@@ -99,7 +99,7 @@ class Deployment(msgspec.Struct, frozen=True, tag_field="kind", tag="Deployment"
 
 
 class ReplicaSet(msgspec.Struct, frozen=True, tag_field="kind", tag="ReplicaSet"):
-    """The pods of one release of a Deployment."""
+    """A ReplicaSet, which holds the pods of one revision of a Deployment."""
 
     metadata: Metadata
     spec: Spec
@@ -107,20 +107,20 @@ class ReplicaSet(msgspec.Struct, frozen=True, tag_field="kind", tag="ReplicaSet"
 
 
 class Running(msgspec.Struct, frozen=True, rename="camel"):
-    """Since when a container runs."""
+    """The state of a running container, with its start time."""
 
     started_at: str = ""
 
 
 class Waiting(msgspec.Struct, frozen=True):
-    """Why a container does not run."""
+    """The state of a container that is not running yet, with the reason."""
 
     reason: str = ""
     message: str = ""
 
 
 class Terminated(msgspec.Struct, frozen=True, rename="camel"):
-    """How a container ended."""
+    """The state of a container that has exited."""
 
     exit_code: int = 0
     reason: str = ""
@@ -128,12 +128,12 @@ class Terminated(msgspec.Struct, frozen=True, rename="camel"):
 
     @property
     def how(self) -> str:
-        """In our words."""
+        """A short description of the exit."""
         return "out of memory" if self.reason == "OOMKilled" else in_words(self.exit_code)
 
 
 class ContainerState(msgspec.Struct, frozen=True):
-    """One of the three."""
+    """A container's state: running, waiting or terminated."""
 
     running: Running | None = None
     waiting: Waiting | None = None
@@ -141,7 +141,7 @@ class ContainerState(msgspec.Struct, frozen=True):
 
 
 class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
-    """A container of a pod."""
+    """The status of one container in a pod."""
 
     name: str = ""
     restart_count: int = 0
@@ -151,7 +151,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Condition(msgspec.Struct, frozen=True, rename="camel"):
-    """One thing that is so, is not, or is unknown."""
+    """A status condition, which is true, false or unknown."""
 
     type: str = ""
     status: str = ""
@@ -197,30 +197,30 @@ class Pod(msgspec.Struct, frozen=True, dict=True, tag_field="kind", tag="Pod"):
 
     @property
     def alive(self) -> bool:
-        """Whether all its containers run; ready or not."""
+        """Whether all containers are running, ready or not."""
         containers = self.status.container_statuses
         return bool(containers) and all(it.state.running for it in containers)
 
     @property
     def is_ready(self) -> bool:
-        """Whether it gets requests, as far as its containers go."""
+        """Whether all regular containers are ready."""
         containers = self.status.container_statuses
         return bool(containers) and all(it.ready for it in containers)
 
     @property
     def serves(self) -> bool:
-        """The same, as ``kubectl`` says it: native sidecars and gates of others count, too."""
+        """Whether the pod is Ready as ``kubectl`` shows it, including sidecars and readiness gates."""
         said = self.condition("Ready")
         return self.is_ready if said is None else said.status == "True"
 
     def condition(self, kind: str) -> Condition | None:
-        """What is said of ``Ready``, ``PodScheduled`` and their like."""
+        """Return the condition of type ``kind``, such as ``Ready`` or ``PodScheduled``, or None."""
         return next((it for it in self.status.conditions if it.type == kind), None)
 
 
 @lru_cache(MAX_TIMES)
 def unix_ms(at: str) -> int:
-    """Kubernetes' ``2026-12-20T07:00:00Z``; 0 where it is none."""
+    """Convert a timestamp such as ``2026-12-20T07:00:00Z`` to Unix milliseconds, or 0 if invalid."""
     try:
         return max(0, int(datetime.fromisoformat(at).timestamp() * 1_000))
     except ValueError:

@@ -1,4 +1,7 @@
-"""StatefulSets, DaemonSets and ReplicationControllers in the form of Deployments, so that everything else knows one form only (pure)."""
+"""Conversion of StatefulSets, DaemonSets and ReplicationControllers to Deployments. No I/O.
+
+All other code then handles only one form of workload.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -30,11 +33,11 @@ __all__ = [
 
 KINDS = ("StatefulSet", "DaemonSet", "ReplicationController")
 HASH = "controller-revision-hash"
-"""The label by which a pod says which revision it runs."""
+"""The pod label that identifies the pod's revision."""
 
 
 class Strategy(msgspec.Struct, frozen=True):
-    """When a workload replaces its pods."""
+    """The strategy by which a workload replaces its pods."""
 
     type: str = "RollingUpdate"
 
@@ -55,7 +58,7 @@ class CountedStatus(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class StatefulSet(msgspec.Struct, frozen=True, tag_field="kind", tag="StatefulSet"):
-    """Pods with names and volumes of their own."""
+    """A StatefulSet, whose pods have stable names and their own volumes."""
 
     metadata: Metadata
     spec: CountedSpec = CountedSpec()
@@ -63,12 +66,12 @@ class StatefulSet(msgspec.Struct, frozen=True, tag_field="kind", tag="StatefulSe
 
     @property
     def wanted(self) -> int:
-        """How many pods it is to have."""
+        """The desired number of pods."""
         return self.spec.replicas
 
 
 class DaemonSet(msgspec.Struct, frozen=True, tag_field="kind", tag="DaemonSet"):
-    """A pod on each node."""
+    """A DaemonSet, which runs one pod on each node."""
 
     metadata: Metadata
     spec: CountedSpec = CountedSpec()
@@ -76,13 +79,13 @@ class DaemonSet(msgspec.Struct, frozen=True, tag_field="kind", tag="DaemonSet"):
 
     @property
     def wanted(self) -> int:
-        """The same: one on each node that it may have; one until somebody has counted these."""
+        """The desired number of pods: one per eligible node, or 1 until the controller has counted."""
         status = self.status
         return status.desired_number_scheduled if status.observed_generation else 1
 
 
 class ControllerRevision(msgspec.Struct, frozen=True, tag_field="kind", tag="ControllerRevision"):
-    """What one of the two was like once."""
+    """One revision of a StatefulSet or a DaemonSet."""
 
     metadata: Metadata
     data: dict[str, Any] | None = None
@@ -90,18 +93,18 @@ class ControllerRevision(msgspec.Struct, frozen=True, tag_field="kind", tag="Con
 
     @property
     def template(self) -> Template:
-        """That of its pods."""
+        """The pod template of this revision."""
         spec = (self.data or {}).get("spec")
         template = spec.get("template") if isinstance(spec, Mapping) else None
         kept = template if isinstance(template, Mapping) else {}
-        # It is kept as a patch that replaces the whole.
+        # The template is stored as a patch that replaces the whole template.
         return {name: value for name, value in kept.items() if name != "$patch"}
 
 
 class ReplicationController(
     msgspec.Struct, frozen=True, tag_field="kind", tag="ReplicationController"
 ):
-    """What made pods before there were Deployments: it has no releases."""
+    """A ReplicationController, the predecessor of Deployments. It has no revisions."""
 
     metadata: Metadata
     spec: CountedSpec = CountedSpec()
@@ -112,19 +115,19 @@ Counted = StatefulSet | DaemonSet | ReplicationController | ControllerRevision
 
 
 class InTheirForm(NamedTuple):
-    """One of them as a Deployment, with ReplicaSets."""
+    """A workload of another kind, represented as a Deployment with ReplicaSets."""
 
     workload: Deployment
     sets: tuple[ReplicaSet, ...]
     pods: tuple[Pod, ...]
     by_hand: bool
-    """Whether its pods are replaced only when somebody deletes them."""
+    """Whether pods are replaced only when they are deleted manually."""
 
 
 def as_rollouts(
     kind: str, counted: Iterable[Counted], pods: Sequence[Pod]
 ) -> Iterator[InTheirForm]:
-    """The workloads of one ``kind`` among those that are ``counted``, each with its parts."""
+    """Yield each workload of ``kind`` in ``counted`` as a Deployment with its revisions and pods."""
     things = list(counted)
     if kind == "ReplicationController":
         yield from (_alone(it, pods) for it in things if isinstance(it, ReplicationController))
@@ -163,7 +166,7 @@ def _in_their_form(
 
 
 def _alone(it: ReplicationController, pods: Sequence[Pod]) -> InTheirForm:
-    """It is its own and only release."""
+    """Convert a ReplicationController, which serves as its own single revision."""
     own = tuple(one for one in pods if one.metadata.belongs_to(it.metadata.uid))
     spec = Spec(it.spec.replicas, template=it.spec.template)
     status = Status(it.status.observed_generation, sum(one.serves for one in own))
@@ -177,7 +180,7 @@ def _runs(it: StatefulSet | DaemonSet, revision: ControllerRevision, pod: Pod) -
 
 
 def _part_of(revision: ControllerRevision, pod: Pod) -> Pod:
-    """``pod`` as a ReplicaSet would have made it."""
+    """Return ``pod`` with ``revision`` as its owner, as if that were a ReplicaSet."""
     owner = Owner(revision.metadata.uid, "ReplicaSet", revision.metadata.name)
     metadata = msgspec.structs.replace(pod.metadata, owner_references=(owner,))
     return msgspec.structs.replace(pod, metadata=metadata)

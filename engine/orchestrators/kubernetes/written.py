@@ -1,4 +1,4 @@
-"""What people write into objects: quantities, and files of settings (pure)."""
+"""Parsing of user-written values in Kubernetes objects: quantities and config files. No I/O."""
 
 import re
 from functools import lru_cache
@@ -8,28 +8,28 @@ import msgspec
 __all__ = ["amount", "can_be_read"]
 
 MAX_CHARACTERS = 65_536
-"""Of a file that are read; a longer one is taken for a good one."""
+"""A longer file is not parsed and is assumed to be valid."""
 MAX_FILES = 256
-"""That are remembered from look to look."""
+"""Number of files whose result is cached between polls."""
 _QUANTITY = re.compile(r"(\d{1,18}(?:\.\d{1,9})?)(\w{0,2})")
 _UNITS = {"": 1.0, "m": 0.001, "k": 1_000.0}
 _UNITS |= {it: 1_000.0**power for power, it in enumerate("KMGTPE", 1)}
 _UNITS |= {f"{it}i": 1_024.0**power for power, it in enumerate("KMGTPE", 1)}
 _FILLED_IN = re.compile(r"\{\{|\$\{|<%|\{%|@@|__[A-Z_]{1,60}__")
-"""A template, which something makes a file of before it is read."""
+"""Matches the markers of a template, which is rendered before it is parsed."""
 _REMARK = re.compile(r"(?m)^[ \t]*(?://|/\*|#)")
-"""Not JSON, though many programs that read JSON allow it."""
+"""Matches a comment. It is not valid JSON, but many programs accept it."""
 
 
 def amount(quantity: str) -> float:
-    """Of ``500m``, ``2`` or ``8Gi``; 0 for what is none."""
+    """Return the value of a quantity such as ``500m``, ``2`` or ``8Gi``, or 0 if it is invalid."""
     found = _QUANTITY.fullmatch(quantity)
     return float(found[1]) * _UNITS.get(found[2], 0.0) if found else 0.0
 
 
 @lru_cache(MAX_FILES)
 def can_be_read(name: str, text: str) -> bool:
-    """Whether a file is what its name says; of other kinds than JSON and YAML nobody knows."""
+    """Check whether a JSON or YAML file parses. Files of other types are assumed to be valid."""
     if not text.strip() or len(text) > MAX_CHARACTERS or _FILLED_IN.search(text):
         return True
     if name.endswith(".json"):
@@ -46,10 +46,10 @@ def _is_json(text: str) -> bool:
 
 
 def _is_yaml(text: str) -> bool:
-    """Whether its grammar is right; nothing is made of it, so that no alias can grow."""
-    import yaml  # Only where something is ill.
+    """Check YAML syntax without building the document, so that aliases cannot expand."""
+    import yaml  # Needed only when a workload is failing.
 
-    # In Python alone a long file takes a second, in which orders have to be obeyed.
+    # The pure Python loader takes a second for a long file, which would delay the actuator.
     quick = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:
         for _ in yaml.parse(text, quick):

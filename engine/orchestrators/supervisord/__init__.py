@@ -1,1 +1,1 @@
-"""Programs of supervisord."""
+"""Programs that supervisord manages."""

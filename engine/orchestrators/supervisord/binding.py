@@ -1,4 +1,4 @@
-"""A program of supervisord that a service is bound to (pure)."""
+"""The binding of a service to a supervisord program. No I/O."""
 
 import shlex
 from typing import ClassVar
@@ -10,22 +10,22 @@ __all__ = ["Supervisord"]
 
 
 class Supervisord(Bound, frozen=True, forbid_unknown_fields=True, tag="supervisord"):
-    """A program of a supervisord on this machine."""
+    """A program that a local supervisord manages."""
 
     counts_restarts: ClassVar[bool] = False
     ends_all: ClassVar[bool] = False
     keeps_log: ClassVar[bool] = False
 
     socket: str
-    """What supervisord.conf calls ``file`` in ``[unix_http_server]``."""
+    """The socket path, which is ``file`` under ``[unix_http_server]`` in supervisord.conf."""
     program: str
-    """As ``supervisorctl status`` calls it: ``program`` or ``group:program``."""
+    """The name shown by ``supervisorctl status``: ``program`` or ``group:program``."""
     username: str = ""
     password_file: str = ""
-    """A 0600 file with the password, where ``[unix_http_server]`` asks for one."""
+    """A file with mode 0600 that holds the password, if ``[unix_http_server]`` requires one."""
 
     def __post_init__(self) -> None:
-        """Refuse what would depend on where a process was started."""
+        """Validate that the paths are absolute and the credentials are complete."""
         for field in ("socket", "password_file"):
             path = getattr(self, field)
             if path and not path.startswith("/"):
@@ -39,16 +39,16 @@ class Supervisord(Bound, frozen=True, forbid_unknown_fields=True, tag="superviso
 
     @property
     def identity(self) -> str:
-        """Whoever asks with another password means the same program."""
+        """The socket and the program. Changing the credentials does not change the identity."""
         return f"{self.socket} {self.program}"
 
     @property
     def start_line(self) -> str:
-        """By ``supervisorctl``."""
+        """The ``supervisorctl`` command that starts the program."""
         return shlex.join(("supervisorctl", "-s", f"unix://{self.socket}", "start", self.program))
 
     def line_for(self, action: Action) -> str:
-        """In words: by its socket."""
+        """Return a description of ``action``, which is sent over the socket and has no command."""
         if isinstance(action, RestartService):
             return f"supervisord restarts {self.program}"
         return "nothing: supervisord knows no releases"

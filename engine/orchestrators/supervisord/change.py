@@ -1,4 +1,4 @@
-"""Programs of supervisord: restart."""
+"""Restart of supervisord programs."""
 
 import asyncio
 from collections.abc import Sequence
@@ -19,16 +19,16 @@ ALREADY_STARTED = 60
 NOT_RUNNING = 70
 LOOK_EVERY_S = 0.1
 TO_STOP_S, TO_START_S = 60, 10
-"""Where an old supervisord does not say how long it waits before it kills, and until a run counts."""
+"""Fallbacks for ``stopwaitsecs`` and ``startsecs``, which old versions of supervisord do not report."""
 SPARE_S = 5.0
 
 
 async def change(binding: Supervisord, action: Action, effect: Effect) -> str:
-    """Carry ``action`` out; why that failed, empty when it did not.
+    """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: it knows no releases.
-        Unreadable: supervisord does not answer.
+        Refused: The action needs releases, which supervisord does not have.
+        Unreadable: supervisord does not respond.
     """
     if not isinstance(action, RestartService):
         raise Refused("supervisord knows no releases")
@@ -37,13 +37,13 @@ async def change(binding: Supervisord, action: Action, effect: Effect) -> str:
 
 
 async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
-    """Stop the program and start it; why that failed, empty when it did not.
+    """Stop and start the program. Return the failure reason, or an empty string on success.
 
-    Both may have been done before. A process that does not stop is killed by supervisord itself, but not what
-    a killed one has left behind: that of ``runs`` is ended before the start.
+    It is not an error if either step has already happened. supervisord kills a process that does
+    not stop, but not its children, so leftover processes of ``runs`` are killed before the start.
 
     Raises:
-        Unreadable: supervisord does not answer.
+        Unreadable: supervisord does not respond.
     """
     to_stop_s, to_start_s = await _patience(binding)
     try:
@@ -52,7 +52,7 @@ async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
         if error.faultCode != NOT_RUNNING:
             return f"supervisord could not stop it: {error.faultString}"
     with suppress(Fault):
-        # Whom a signal has halted hears of his end only when he goes on, as systemd has it too.
+        # A suspended process handles the stop signal only after SIGCONT. systemd does the same.
         await ask(binding, "signalProcess", binding.program, "CONT")
     try:
         async with asyncio.timeout(to_stop_s + SPARE_S):
@@ -77,7 +77,7 @@ async def _until_gone(binding: Supervisord) -> None:
 
 
 async def _patience(binding: Supervisord) -> tuple[int, int]:
-    """The program's ``stopwaitsecs`` and ``startsecs``."""
+    """Return the program's ``stopwaitsecs`` and ``startsecs``."""
     try:
         programs = await ask(binding, "getAllConfigInfo")
     except Fault:

@@ -1,4 +1,4 @@
-"""A client of supervisord: XML-RPC over its Unix socket, one question a connection."""
+"""A supervisord client: XML-RPC over a Unix socket, with one request per connection."""
 
 import asyncio
 import os
@@ -19,17 +19,17 @@ __all__ = ["MAX_ANSWER_BYTES", "ask", "said_in"]
 
 ANSWER_WITHIN_S = 3.0
 MAX_ANSWER_BYTES = 2 << 20
-"""Of a thousand programs, each with all its settings."""
+"""Enough for a thousand programs with all their settings."""
 
 
 async def ask(
     binding: Supervisord, method: str, *of: str | bool | int, within_s: float = ANSWER_WITHIN_S
 ) -> Any:  # noqa: ANN401 -- as XML-RPC has it
-    """What supervisord answers.
+    """Call a supervisord method and return its result.
 
     Raises:
-        Fault: it refuses.
-        Unreadable: it does not answer.
+        Fault: supervisord rejects the call.
+        Unreadable: supervisord does not respond.
     """
     body = dumps(of, f"supervisor.{method}")
     headers = {"Content-Type": "text/xml"}
@@ -55,16 +55,16 @@ async def ask(
 
 
 def said_in(answer: bytes) -> Any:  # noqa: ANN401 -- as XML-RPC has it
-    """What supervisord says in an answer.
+    """Return the result in an XML-RPC response from supervisord.
 
     Raises:
-        Fault: it refuses.
-        ExpatError, IndexError, ValueError: this is no answer of its, or too long.
+        Fault: supervisord rejected the call.
+        ExpatError, IndexError, ValueError: The response is invalid or too long.
     """
     if len(answer) > MAX_ANSWER_BYTES:
         raise ValueError(f"over {MAX_ANSWER_BYTES >> 20} MiB")
     if b"<!DOCTYPE" in answer:
-        raise ValueError("it defines words of its own")  # By which a few bytes may mean gigabytes.
+        raise ValueError("it defines words of its own")  # XML entities could expand to gigabytes.
     return loads(answer)[0][0]
 
 

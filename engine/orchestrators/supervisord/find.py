@@ -1,4 +1,4 @@
-"""Asks every supervisord of this machine what it runs (a shell)."""
+"""Discovery of the programs of every supervisord on this machine."""
 
 import os
 from collections.abc import Awaitable, Callable, Iterator
@@ -14,12 +14,12 @@ from engine.orchestrators.where import Where
 __all__ = ["look", "questions", "sockets"]
 
 USUAL = ("/run/supervisor.sock", "/run/supervisor/supervisor.sock", "/tmp/supervisor.sock")  # noqa: S108
-"""Where distributions and the example in supervisord's manual put it."""
+"""The socket paths that distributions and the example in supervisord's manual use."""
 NAME = "supervisord"
 
 
 def questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
-    """One for each supervisord."""
+    """Return the discovery queries: one for each supervisord."""
     asked = where.supervisord or sockets()
     if not asked:
         tell(Looked(NAME, False, "none runs here"))
@@ -27,7 +27,7 @@ def questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Lo
 
 
 def sockets() -> tuple[str, ...]:
-    """The sockets of all supervisords that can be seen, and those at the usual places."""
+    """Return the sockets of all visible supervisord processes, and those at the default paths."""
     found = [path for pid in _processes() for path in _listened(pid)]
     found += [path for path in USUAL if Path(path).is_socket()]
     return tuple({os.path.realpath(it): it for it in found}.values())
@@ -47,7 +47,7 @@ def _processes() -> Iterator[Path]:
 
 
 def _listened(process: Path) -> Iterator[str]:
-    """The paths on which a process listens."""
+    """Yield the paths of the Unix sockets on which a process listens."""
     try:
         held = {os.readlink(it.path) for it in os.scandir(process / "fd")}  # noqa: PTH115
         table = (process / "net" / "unix").read_text(errors="replace")
@@ -56,14 +56,14 @@ def _listened(process: Path) -> Iterator[str]:
     for line in table.splitlines()[1:]:
         fields = line.split(maxsplit=7)
         if len(fields) == 8 and f"socket:[{fields[6]}]" in held and fields[7].startswith("/"):
-            # While it starts it listens under another name (supervisord's http.py).
+            # supervisord binds the socket under a temporary name at startup (see its http.py).
             path = fields[7].rpartition(".")
             yield path[0] if path[2].isdigit() else fields[7]
 
 
 async def look(socket: str) -> Looked:
-    """What the supervisord behind ``socket`` runs."""
-    # aiohttp takes a third of a second to import: only for those who need it.
+    """Discover the programs of the supervisord at ``socket``."""
+    # aiohttp takes a third of a second to import, so import it only when needed.
     from engine.orchestrators.supervisord.client import ask
 
     try:
@@ -75,7 +75,7 @@ async def look(socket: str) -> Looked:
     try:
         configured = await ask(Supervisord(socket, "all"), "getAllConfigInfo")
     except (Fault, Unreadable):
-        configured = []  # An old one does not tell.
+        configured = []  # Old versions do not support this call.
     services = listed.services(socket, programs, configured)
     idle = len(programs) - len(services)
     never = f", {idle} never started" if idle else ""

@@ -1,7 +1,8 @@
-"""Processes that a run has left behind: they hold its port, and the next run cannot start.
+"""Leftover child processes of a dead program, which hold its port and block its restart.
 
-A program that is killed takes no child with it. What is in its process group, and was there while it lived,
-was its own: the kernel gives a group's number to nobody else while anyone is in it.
+Killing a program does not kill its children. A process belongs to the program if it is in the
+program's process group and existed while the program was alive. The kernel does not reuse a group's
+ID while the group has members.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ LOOK_EVERY_S = 0.05
 
 
 class Process(msgspec.Struct, frozen=True):
-    """One process of this machine."""
+    """A process on this machine."""
 
     pid: int
     group: int
@@ -30,7 +31,7 @@ class Process(msgspec.Struct, frozen=True):
 
 
 def left_by(runs: Iterable[PastRun], processes: Sequence[Process]) -> dict[int, list[int]]:
-    """By process group, what is left of those ``runs`` that have ended (pure)."""
+    """Return the leftover PIDs of the ``runs`` that have ended, by process group. No I/O."""
     alive = {it.pid for it in processes}
     found = {}
     for run in runs:
@@ -41,7 +42,7 @@ def left_by(runs: Iterable[PastRun], processes: Sequence[Process]) -> dict[int, 
 
 
 def worth_knowing(runs: Sequence[PastRun], most: int) -> list[PastRun]:
-    """The newest of ``runs``, and those of which something is left, however many have failed for that since."""
+    """Return at most ``most`` of ``runs``: the newest, and older ones that still have leftovers."""
     return _worth_knowing(runs, most, left_by(runs, _processes({run.pid for run in runs})))
 
 
@@ -51,12 +52,16 @@ def _worth_knowing(runs: Sequence[PastRun], most: int, left: Container[int]) -> 
 
 
 def are_there(runs: Sequence[PastRun]) -> bool:
-    """Whether anything is left of ``runs`` that have ended."""
+    """Check whether any of the ``runs`` that have ended has leftover processes."""
     return bool(left_by(runs, _processes({run.pid for run in runs})))
 
 
 async def end_leftovers(runs: Sequence[PastRun]) -> str:
-    """End what is left of ``runs``; where we may not, what it is and how a person ends it."""
+    """Kill the leftover processes of ``runs``.
+
+    If that is not permitted, return a message with the command that kills them. Otherwise return an
+    empty string.
+    """
     for group, members in left_by(runs, _processes({run.pid for run in runs})).items():
         for number in (signal.SIGTERM, signal.SIGKILL):
             try:
@@ -85,7 +90,7 @@ def _in_words(members: Sequence[int]) -> str:
 
 
 def _processes(groups: Container[int]) -> list[Process]:
-    """The leaders and members of ``groups`` that run now, without those that only wait for their parent."""
+    """Return the live leaders and members of the process ``groups``, without zombies."""
     found = []
     for entry in Path("/proc").iterdir():
         if not entry.name.isdigit():
@@ -101,12 +106,12 @@ def _processes(groups: Container[int]) -> list[Process]:
 
 
 def _text(path: Path) -> str:
-    """What the kernel tells there; a name of a process may be any bytes."""
+    """Read a ``/proc`` file, tolerating process names that are not valid UTF-8."""
     return path.read_text(errors="replace")
 
 
 def _ports_of(pid: int) -> list[int]:
-    """The TCP ports on which a process listens, as far as we may see that."""
+    """Return the TCP ports on which a process listens, as far as they are visible."""
     try:
         links = {_target_of(it) for it in Path(f"/proc/{pid}/fd").iterdir()}
         tables = [Path(f"/proc/{pid}/net/{it}").read_text() for it in ("tcp", "tcp6")]
@@ -124,4 +129,4 @@ def _target_of(descriptor: Path) -> str:
     try:
         return str(descriptor.readlink())
     except OSError:
-        return ""  # It was closed meanwhile.
+        return ""  # The descriptor was closed meanwhile.

@@ -1,4 +1,4 @@
-"""Services out of what supervisord answers by XML-RPC (pure)."""
+"""Conversion of supervisord's XML-RPC responses to discovered services. No I/O."""
 
 from collections.abc import Iterable, Mapping
 
@@ -17,7 +17,7 @@ _STATES = {
 }
 
 LONG_S = 600
-"""Few jobs run for so long."""
+"""Few jobs run for this long."""
 
 
 def services(
@@ -25,9 +25,9 @@ def services(
     programs: Iterable[Mapping[str, object]],
     configured: Iterable[Mapping[str, object]] = (),
 ) -> tuple[Found, ...]:
-    """What ``getAllProcessInfo`` listed, without those that nobody has ever started.
+    """Return the services in a ``getAllProcessInfo`` result, except those never started.
 
-    ``configured`` is what ``getAllConfigInfo`` did: whoever may end at once is there to do his work and end.
+    ``configured`` is the result of ``getAllConfigInfo``. A program with ``startsecs`` of 0 counts as a job.
     """
     short = {(it.get("group"), it.get("name")) for it in configured if it.get("startsecs") == 0}
     return tuple(
@@ -40,7 +40,10 @@ def services(
 
 
 def _is_done(info: Mapping[str, object]) -> bool:
-    """Whether it has ended as it was to end. A server that was sent SIGTERM may have, too, after a long time."""
+    """Check whether a program is a finished job: it exited as expected after a short time.
+
+    The time matters because a server that receives SIGTERM also exits as expected.
+    """
     start, stop = info.get("start"), info.get("stop")
     ran_s = stop - start if isinstance(start, int) and isinstance(stop, int) else 0
     has_exited = info.get("statename") == "EXITED" and not info.get("spawnerr")
@@ -67,6 +70,6 @@ def _service(socket: str, info: Mapping[str, object]) -> Found:
 
 
 def _named(log: str) -> str:
-    """``log`` where it is a file that its owner has named: others get a new name at each start."""
+    """Return ``log`` if the user configured that file. Automatic names change at each start."""
     is_unnamed = "-stdout---" in log or "-stderr---" in log
     return log if log.startswith("/") and not log.startswith("/dev/") and not is_unnamed else ""

@@ -1,4 +1,4 @@
-"""Programs of supervisord: the state of each by a question of its own."""
+"""Reading of the state of supervisord programs, with one request for each."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -16,15 +16,15 @@ __all__ = ["look", "names_of"]
 
 BAD_NAME = 10
 NEW_S = 10
-"""So long it is asked of a run what was before it: then everybody has seen that."""
+"""How long after a start the log is read for the previous exit. By then all agents have seen it."""
 LOG_TAIL_BYTES = 16_384
 
 
 async def look(binding: Supervisord) -> Look:
-    """What supervisord says of the program now.
+    """Return the current state of a program.
 
     Raises:
-        Unreadable: it does not answer, or does not know the program; names what mends it.
+        Unreadable: supervisord does not respond or has no such program. The error gives the fix.
     """
     try:
         info = await ask(binding, "getProcessInfo", binding.program)
@@ -42,7 +42,7 @@ async def look(binding: Supervisord) -> Look:
 
 
 async def _newest_log(binding: Supervisord) -> str:
-    """The end of supervisord's own log; empty where it keeps none."""
+    """Return the tail of supervisord's own log, or an empty string if it keeps none."""
     try:
         return str(await ask(binding, "readLog", -LOG_TAIL_BYTES, 0))
     except Fault:
@@ -50,7 +50,7 @@ async def _newest_log(binding: Supervisord) -> str:
 
 
 def names_of(info: Mapping[str, Any]) -> tuple[str, ...]:
-    """What a program may be called; first as ``supervisorctl status`` does."""
+    """Return the valid names of a program, starting with the one ``supervisorctl status`` shows."""
     name, group = str(info["name"]), str(info["group"])
     return (name, f"{group}:{name}") if name == group else (f"{group}:{name}",)
 

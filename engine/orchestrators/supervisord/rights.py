@@ -1,4 +1,4 @@
-"""What restarts of supervisord's programs need (pure)."""
+"""The permissions that are needed to restart supervisord programs. No I/O."""
 
 from collections.abc import Iterable, Iterator
 
@@ -9,7 +9,7 @@ __all__ = ["rights"]
 
 
 def rights(bindings: Iterable[Supervisord], user: str) -> Iterator[Right]:
-    """The socket for ``user``: it knows no smaller right."""
+    """Yield the setting that gives ``user`` the socket. supervisord has no finer permissions."""
     what = "restart programs of supervisord: whoever may use its socket may do everything there"
     for socket in sorted({it.socket for it in bindings}) if user != "root" else ():
         text = f"[unix_http_server]\nfile={socket}\nchmod=0700\nchown={user}\n"

@@ -1,1 +1,1 @@
-"""Units of systemd."""
+"""Units that systemd manages."""

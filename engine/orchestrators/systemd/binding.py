@@ -1,4 +1,4 @@
-"""A unit of systemd that a service is bound to (pure)."""
+"""The binding of a service to a systemd unit. No I/O."""
 
 import re
 import shlex
@@ -13,17 +13,17 @@ _UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
 
 
 class Systemd(Bound, frozen=True, forbid_unknown_fields=True, tag="systemd"):
-    """A unit of systemd on this machine."""
+    """A systemd unit on this machine."""
 
     unit: str
-    """As ``systemctl status`` calls it."""
+    """The unit name, as shown by ``systemctl status``."""
     user: bool = False
-    """Whether it belongs to the user's own systemd: ``systemctl --user``."""
+    """Whether it is a user unit, which is managed with ``systemctl --user``."""
     release_link: str = ""
-    """The link that leads to the live release's folder; a roll back has it lead to another one beside it."""
+    """The symlink to the live release's directory. A rollback points it to a sibling directory."""
 
     def __post_init__(self) -> None:
-        """Refuse what cannot be a unit or a link."""
+        """Validate the unit name and the symlink path."""
         check_name("unit", self.unit, _UNIT, "orders.service")
         if self.release_link and (
             not self.release_link.startswith("/") or self.release_link.endswith("/")
@@ -33,21 +33,21 @@ class Systemd(Bound, frozen=True, forbid_unknown_fields=True, tag="systemd"):
 
     @property
     def systemctl(self) -> tuple[str, ...]:
-        """The tool, for whoever's systemd it is."""
+        """The ``systemctl`` command for the system's or the user's systemd."""
         return ("systemctl", "--user") if self.user else ("systemctl",)
 
     @property
     def read_with(self) -> tuple[str, ...]:
-        """All units of one systemd."""
+        """The ``systemctl`` command, because all units of one systemd are read together."""
         return self.systemctl
 
     @property
     def knows_releases(self) -> bool:
-        """By the folders beside the one to which its link leads."""
+        """Whether a ``release_link`` is configured."""
         return bool(self.release_link)
 
     def line_for(self, action: Action) -> str:
-        """By ``systemctl``."""
+        """Return the shell commands for ``action``."""
         steps = ((*self.systemctl, verb, self.unit) for verb in ("reset-failed", "restart"))
         restart = "; ".join(shlex.join(step) for step in steps)
         if isinstance(action, RestartService):

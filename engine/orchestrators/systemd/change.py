@@ -1,4 +1,4 @@
-"""Units of systemd, by ``systemctl``: restart, and a release link's roll back."""
+"""Restart of systemd units with ``systemctl``, and rollback through a release symlink."""
 
 import os
 import shutil
@@ -14,20 +14,20 @@ from engine.vocabulary import Action, RestartService
 __all__ = ["change"]
 
 RESTART_WITHIN_S = 180.0
-"""systemd itself waits 90 s for a unit to stop, and as long for its start."""
+"""systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
 _DENIED = ("access denied", "authentication required", "permission denied", "not permitted")
 
 
 async def change(binding: Systemd, action: Action, effect: Effect) -> str:
-    """Carry ``action`` out; why that failed, empty when it did not.
+    """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: nothing was changed.
-        Unreadable: systemd does not answer.
+        Refused: The action was refused and nothing was changed.
+        Unreadable: systemd does not respond.
     """
     link = Path(binding.release_link)
     back = None if isinstance(action, RestartService) else _beside(link, action.to_release)
-    # Past StartLimitBurst a restart stops what runs and starts nothing: so the count begins anew.
+    # Beyond StartLimitBurst, a restart stops the unit without starting it, so reset the counter.
     said = await _systemctl(binding, "reset-failed")
     if said.code and "not loaded" not in said.errors:
         right = "its user needs a right for that unit, see docs/orchestrators.md"
@@ -42,7 +42,7 @@ async def change(binding: Systemd, action: Action, effect: Effect) -> str:
         return f"{link} cannot be changed: {(error.strerror or str(error)).lower()}"
     failure = (await _systemctl(binding, "restart", effect.begun)).why
     if failure and await _run_of(binding) == run:
-        _lead(link, was)  # Nothing was restarted: no later start shall surprise anybody.
+        _lead(link, was)  # Nothing restarted, so restore the link for the next start.
     return failure
 
 
@@ -54,7 +54,7 @@ async def _run_of(binding: Systemd) -> str:
 async def _systemctl(
     binding: Systemd, verb: str, begun: Callable[[int], None] | None = None
 ) -> Said:
-    """Have systemd do it; where it refuses us, by the line in sudoers that may allow it."""
+    """Run a ``systemctl`` verb on the unit. If permission is denied, retry with ``sudo``."""
     argv = (*binding.systemctl, "--no-ask-password", verb, binding.unit)
     said = await tools.run(argv, RESTART_WITHIN_S, begun)
     denied = any(word in said.errors.lower() for word in _DENIED)
@@ -65,7 +65,7 @@ async def _systemctl(
 
 
 def _beside(link: Path, release: str) -> Path:
-    """Where the link has to lead for ``release``, as it is written: from the link's folder, or absolute."""
+    """Return the symlink target for ``release``, relative or absolute like the current target."""
     target = link.readlink().with_name(release)
     if release in {".", ".."} or not (link.parent / target).is_dir():
         raise Refused(f"{link.parent / target} is not there any more: deploy {release} anew")
@@ -73,7 +73,7 @@ def _beside(link: Path, release: str) -> Path:
 
 
 def _lead(link: Path, target: Path) -> None:
-    """Have ``link`` lead to ``target``, in one step: there is a live release at any moment."""
+    """Point ``link`` to ``target`` atomically, so that there is always a live release."""
     beside = link.with_name(f".{link.name}.new")
     beside.unlink(missing_ok=True)
     beside.symlink_to(target)

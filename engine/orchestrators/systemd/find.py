@@ -1,4 +1,4 @@
-"""Asks systemd which services people have added (a shell)."""
+"""Discovery of the systemd services that users have added."""
 
 import os
 from collections.abc import Awaitable, Callable
@@ -13,13 +13,13 @@ __all__ = ["questions"]
 
 
 def questions(_where: Where, _tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
-    """One for the machine's systemd, and one for the user's own where he has one."""
+    """Return the discovery queries: one for the system's systemd, and one for the user's if any."""
     has_own = Path(os.environ.get("XDG_RUNTIME_DIR", "/nowhere"), "systemd", "private").exists()
     return [_units(), _units(of_user=True)] if has_own else [_units()]
 
 
 async def _units(*, of_user: bool = False) -> Looked:
-    """The units of the machine's systemd, or of the user's own."""
+    """Discover the units of the system's systemd, or with ``of_user`` those of the user's."""
     tool = ("systemctl", "--user") if of_user else ("systemctl",)
     properties = f"--property={','.join(listed.PROPERTIES)}"
     try:

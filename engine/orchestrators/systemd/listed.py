@@ -1,4 +1,4 @@
-"""Services out of what ``systemctl show`` prints: those that people added (pure)."""
+"""Conversion of ``systemctl show`` output to the services that users have added. No I/O."""
 
 import re
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ PROPERTIES = (
     "Id", "LoadState", "ActiveState", "SubState", "Result", "Type", "MainPID", "FragmentPath",
     "UnitFileState", "Requires", "Wants", "BindsTo", "TriggeredBy",
 )  # fmt: skip
-"""What is asked for. Not the command line: passwords stand in it."""
+"""The properties to query. The command line is left out because it may contain passwords."""
 _BY_PACKAGES = ("/lib/", "/usr/lib/", "/run/")
 _WEB = {
     "nginx", "apache", "httpd", "caddy", "haproxy", "traefik", "varnish", "envoy", "tomcat", "php-fpm",
@@ -27,7 +27,7 @@ _PLUMBING = re.compile(
 
 
 def services(printed: str, *, of_user: bool = False) -> tuple[Found, ...]:
-    """The services in what ``systemctl show --property=… '*.service'`` printed."""
+    """Return the services in the output of ``systemctl show --property=… '*.service'``."""
     found = (_service(unit) for unit in _units(printed) if _is_of_people(unit))
     return tuple(_of_user(it) for it in found) if of_user else tuple(found)
 
@@ -47,13 +47,13 @@ def _is_of_people(unit: dict[str, str]) -> bool:
     if unit.get("LoadState") != "loaded" or not path or _PLUMBING.fullmatch(name):
         return False
     if unit.get("Type") == "oneshot":
-        # What only prepares the machine is nobody's job.
+        # A one-shot unit that only sets up the machine is not a job to monitor.
         return _is_timed(unit) and not path.startswith(_BY_PACKAGES)
     if _was_never_wanted(unit):
         return False
     if not path.startswith(_BY_PACKAGES):
         return True
-    # A web server or a database comes from a package, and yet somebody wanted it here.
+    # A web server or a database comes from a package but was still installed on purpose.
     stem = name.removesuffix(".service").partition("@")[0]
     words = set(re.split(r"[^a-z]+", stem))
     return stem in _WEB or bool(words & (_WEB | _DATA))

@@ -1,4 +1,4 @@
-"""Units of systemd, by ``systemctl``: their state in one call for all."""
+"""Reading of the state of all systemd units in one ``systemctl`` call."""
 
 import time
 from collections.abc import Mapping, Sequence
@@ -27,24 +27,24 @@ __all__ = ["Units", "source"]
 
 
 def source(_binding: Systemd) -> tuple["Units", Sequence[str]]:
-    """Nothing speaks when units change: they are asked about each second."""
+    """Return the reader and no watch command, so units are polled every second."""
     return Units(), ()
 
 
 class Units:
-    """The state of all units of one systemd."""
+    """Reads the state of all bound units of one systemd."""
 
     def __init__(self) -> None:
         self._last_exits: dict[str, tuple[str, str]] = {}
-        """By unit: its run, and how the one before it ended."""
+        """For each unit, its invocation ID and how the previous invocation exited."""
         self._announced: dict[str, tuple[str, bool]] = {}
-        """By unit: its last run, and whether that ended without an order."""
+        """For each unit, its last invocation ID and whether that exited without a stop request."""
 
     async def look(self, bindings: Mapping[str, Systemd]) -> dict[str, Look | Unreadable]:
-        """What systemd says of each, by the names in ``bindings``, which all have the same systemd.
+        """Return the current state of each service in ``bindings``, which share one systemd.
 
         Raises:
-            Unreadable: it does not answer.
+            Unreadable: systemd does not respond.
         """
         units = [binding.unit for binding in bindings.values()]
         systemctl = next(iter(bindings.values())).systemctl
@@ -65,7 +65,7 @@ class Units:
         return found
 
     async def _complete(self, binding: Systemd, seen: Look) -> Look:
-        """With the release that its link names, and what systemd forgets at each start."""
+        """Add the release from the symlink, and the exit details that systemd forgets at each start."""
         release = _live_release(binding, seen.started_ms) if binding.release_link else ""
         by_hand = seen.on_purpose and not await self._ended_by_itself(binding, seen)
         return replace(
@@ -85,7 +85,7 @@ class Units:
         return how
 
     async def _ended_by_itself(self, binding: Systemd, seen: Look) -> bool:
-        """Whether nobody stopped a run that had announced its end: asked once for each."""
+        """Check in the journal whether a unit stopped without a request. Cached per invocation."""
         if not seen.run:
             return False
         run, by_itself = self._announced.get(binding.unit, ("", False))
@@ -98,10 +98,10 @@ class Units:
 
 
 async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, str]]) -> set[str]:
-    """Return the socket and path units of idle services that would not start them.
+    """Return the socket and path units of idle services that are down and cannot start them.
 
     Raises:
-        Unreadable: systemd does not answer.
+        Unreadable: systemd does not respond.
     """
     triggers = [it for unit in shown if has_ended_cleanly(unit) for it in triggers_of(unit)]
     if not triggers:
@@ -111,18 +111,18 @@ async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, 
 
 
 async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:
-    """The newest entries about a unit, each of ``wanted`` the id of a message or a field with its value."""
+    """Return a unit's newest journal entries. ``wanted`` has message IDs or ``FIELD=value`` filters."""
     whose = "--user-unit" if binding.user else "--unit"
     fields = (it if "=" in it else f"MESSAGE_ID={it}" for it in wanted)
     options = ("--quiet", "--no-pager", "--output=json", f"--lines={lines}")
     try:
         return await tools.ask(("journalctl", *options, f"{whose}={binding.unit}", *fields))
     except Unreadable:
-        return ""  # The journal is not for everybody.
+        return ""  # Not every user may read the journal.
 
 
 def _live_release(binding: Systemd, started_ms: int) -> str:
-    """The release that the link leads to; empty where it was changed after the run had begun."""
+    """Return the release that the symlink points to, or "" if it changed after the unit started."""
     link = Path(binding.release_link)
     try:
         changed_ms = link.lstat().st_mtime_ns // 1_000_000

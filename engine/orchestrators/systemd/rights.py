@@ -1,4 +1,4 @@
-"""The right to restart exactly the units that are bound, by polkit or by sudo (pure)."""
+"""Polkit and sudo rules that allow restarting only the bound units. No I/O."""
 
 import json
 import re
@@ -22,7 +22,7 @@ _POLKIT = """polkit.addRule(function (action, subject) {{
 
 
 def rights(bindings: Iterable[Systemd], user: str) -> Iterator[Right]:
-    """What ``user`` needs for units of the machine's systemd: of his own everybody is the master."""
+    """Yield the permissions that ``user`` needs for system units. User units need none."""
     units = [it.unit for it in bindings if not it.user]
     if units and user != "root":
         place = f"/etc/polkit-1/rules.d/50-{ACCOUNT}.rules"
@@ -32,7 +32,7 @@ def rights(bindings: Iterable[Systemd], user: str) -> Iterator[Right]:
 
 
 def polkit_rule(units: Iterable[str], user: str) -> str:
-    """A rule of polkit that lets ``user`` restart exactly ``units``."""
+    """Return a polkit rule that lets ``user`` restart only ``units``."""
     named = sorted({it if re.search(_SUFFIXES, it) else f"{it}.service" for it in units})
     return _POLKIT.format(
         user=json.dumps(user), units=json.dumps(named), verbs=json.dumps(list(VERBS))
@@ -40,7 +40,7 @@ def polkit_rule(units: Iterable[str], user: str) -> str:
 
 
 def sudoers_line(units: Iterable[str], user: str) -> str:
-    """A line of sudoers that lets ``user`` do the same by ``sudo``, which is tried where systemd refuses."""
+    """Return a sudoers line that lets ``user`` restart only ``units``, as a fallback for polkit."""
     escaped = [re.sub(r"([,:=\\])", r"\\\1", unit) for unit in sorted(set(units))]
     commands = ", ".join(f"/usr/bin/systemctl {verb} {unit}" for unit in escaped for verb in VERBS)
     return f"{user} ALL=(root) NOPASSWD: {commands}\n"

@@ -1,4 +1,4 @@
-"""What ``systemctl show`` and the journal tell of a unit (pure)."""
+"""Parsing of a unit's state from ``systemctl show`` and the journal. No I/O."""
 
 from collections.abc import Collection, Mapping
 
@@ -27,18 +27,18 @@ PROPERTIES = (
     "UnitFileState",
 )
 EXITED = "98e322203f7a4ed290d09fe03c09fe15"
-"""What the journal calls "the main process has exited" otherwise than well, in every language …"""
+"""The journal's language-independent message ID for an unsuccessful exit of the main process."""
 ENDED_WELL = "7ad2d189f7e94e70a38c781354912448"
-"""… "deactivated successfully" …"""
+"""The journal's message ID for "deactivated successfully"."""
 STOPPING = "de5b426a63be47a7b6ac3eaac82e2f6f"
-"""… and "stopping", which it says only of what somebody has ordered to stop."""
+"""The journal's message ID for "stopping", which is logged only after a stop request."""
 _UP = {"active", "reloading", "refreshing"}
 _ENDED = {"exited": "code", "killed": "signal", "dumped": "signal"}
 _CODES = {"1": "code", "2": "signal", "3": "signal"}
 """``si_code`` of SIGCHLD: CLD_EXITED, CLD_KILLED, CLD_DUMPED."""
 _COMING = {"activating": Phase.STARTING}
 _SERVERS = {"notify", "notify-reload", "forking", "dbus"}
-"""Types of units that say when they are ready to serve: one that ends by itself has broken, whatever it returns."""
+"""Unit types that signal readiness. If such a unit exits by itself, it has failed, whatever its exit code."""
 _ON_DEMAND = (".socket", ".path")
 """Suffixes of the units that start a service when there is work for it."""
 _BEFORE_MAIN = {"condition", "start-pre", "start", "start-post"}
@@ -47,7 +47,7 @@ _GAVE_UP = {"start-limit-hit": "started too often, so systemd gave up"}
 
 
 def units_in(shown: str) -> list[dict[str, str]]:
-    """The properties of each unit, in the order in which they were asked for."""
+    """Parse the properties of each unit, in the order in which the units were requested."""
     blocks = shown.strip("\n").split("\n\n")
     return [
         dict(line.split("=", 1) for line in block.splitlines() if "=" in line) for block in blocks
@@ -60,12 +60,12 @@ def triggers_of(shown: Mapping[str, str]) -> list[str]:
 
 
 def is_trigger_down(shown: Mapping[str, str]) -> bool:
-    """Check whether a socket or path unit is known to start nothing now."""
+    """Check whether a socket or path unit is inactive or failed, and so cannot start its service."""
     return shown.get("ActiveState") in {"inactive", "failed"}
 
 
 def has_ended_cleanly(shown: Mapping[str, str]) -> bool:
-    """Check whether a unit has no process, and systemd has recorded no failure of it."""
+    """Check whether a unit has no process and systemd has recorded no failure for it."""
     is_down = shown.get("ActiveState") in {"inactive", "deactivating"}
     return is_down and shown.get("Result") == "success" and not _number(shown, "MainPID")
 
@@ -80,12 +80,13 @@ def _starts_on_demand(shown: Mapping[str, str], down: Collection[str]) -> bool:
 def look_from_systemd(
     unit: str, shown: Mapping[str, str], booted_ms: int, triggers_down: Collection[str] = ()
 ) -> Look:
-    """What systemd says of a unit; ``booted_ms`` is when its monotonic clock was at 0.
+    """Return a service's state from its unit's properties.
 
-    ``triggers_down`` names the socket and path units that are stopped or have failed.
+    ``booted_ms`` is the Unix time at which systemd's monotonic clock was 0. ``triggers_down`` names
+    the socket and path units that are stopped or have failed.
 
     Raises:
-        Unreadable: it has no such unit.
+        Unreadable: systemd has no such unit.
     """
     if shown.get("LoadState") in {"not-found", "masked", "bad-setting", "error"}:
         why = f"systemd has no unit {unit!r} that it can run: it is {shown['LoadState']}"
@@ -117,7 +118,7 @@ def look_from_systemd(
 def _phase(shown: Mapping[str, str], *, alive: bool) -> Phase:
     state = shown.get("ActiveState", "")
     if alive:
-        # Whoever announces by himself that he ends has no order to.
+        # A unit that announces its own shutdown has no stop job.
         is_ordered = state == "deactivating" and shown.get("Job")
         return Phase.STOPPING if is_ordered else _COMING.get(state, Phase.NONE)
     returned = (shown.get("Result"), shown.get("ExecMainCode"), shown.get("ExecMainStatus"))
@@ -131,7 +132,7 @@ def _phase(shown: Mapping[str, str], *, alive: bool) -> Phase:
 
 
 def last_exit_in(journal: str) -> str:
-    """How the newest run ended that the journal (``-o json``) knows of; empty when it knows none."""
+    """Return the latest exit in the journal (``-o json``), or an empty string if there is none."""
     for said in reversed(_entries(journal)):
         how = _ENDED.get(str(said.get("EXIT_CODE")))
         if how:
@@ -142,7 +143,7 @@ def last_exit_in(journal: str) -> str:
 
 
 def ended_by_itself(journal: str) -> bool:
-    """Whether the journal knows how a run ended, and of no order to stop it."""
+    """Check whether the journal shows an exit but no stop request."""
     said = {str(it.get("MESSAGE_ID")) for it in _entries(journal)}
     return bool(said & {EXITED, ENDED_WELL}) and STOPPING not in said
 
@@ -167,12 +168,11 @@ def _exit(shown: Mapping[str, str]) -> str:
 
 
 def _was_stopped(shown: Mapping[str, str]) -> bool:
-    """Whether somebody had it stopped, as far as times tell.
+    """Check from its timestamps whether a unit was stopped on purpose.
 
-    A unit that ended by itself was active until after its end, unless it had announced that: then
-    ``ended_by_itself`` knows.
-
-    systemd forgets all of a unit that nothing needs: one that failed it would have kept.
+    A unit that exited by itself stays active until after the exit, unless it announced its
+    shutdown, which ``ended_by_itself`` detects. systemd unloads an unneeded unit but keeps a failed
+    one, so a unit without an invocation ID was stopped.
     """
     if not shown.get("InvocationID"):
         return True

@@ -1,1 +1,1 @@
-"""Who is at fault in a cluster, from its objects and events; begin with ``complaints.py``."""
+"""Diagnosis of Kubernetes faults from objects and events. Start with ``complaints.py``."""

@@ -1,4 +1,4 @@
-"""Who only suffers: pods that end by themselves, or are not ready, while something that they need is ill (pure)."""
+"""Root causes for pods that exit or are not ready because something they need is broken. No I/O."""
 
 from collections.abc import Iterator, Mapping
 
@@ -12,17 +12,17 @@ from engine.orchestrators.kubernetes.judge.uses import named_by, used_by
 from engine.orchestrators.kubernetes.written import can_be_read
 
 JUST_BEFORE_MS = 600_000
-"""A change hurts within this time, or seldom is the cause."""
+"""A change that was made longer before a failure is rarely its cause."""
 SLACK_MS = 60_000
-"""What is made together is not made in one moment, and trouble is told of with such a delay."""
+"""Tolerance for timestamps. Objects of one deployment are not created at once, and failures are reported late."""
 _Told = tuple[Complaint, ...]
 
 
 class Causes:
-    """One look at a namespace, once each workload is judged by itself."""
+    """Finds causes across the workloads of a namespace, after each was diagnosed on its own."""
 
     def __init__(self, cluster: Cluster, routes: Routes, told: Mapping[str, _Told]) -> None:
-        """``told`` has what is said of each workload by itself."""
+        """Take the findings of each workload, by title, from ``told``."""
         self._cluster = cluster
         self._routes = routes
         self._told = told
@@ -32,11 +32,11 @@ class Causes:
             self._used[title] = {thing for it in pods for thing in used_by(it)}
         ill = [it for title, it in told.items() if it and title.startswith("DaemonSet ")]
         self._nodes_lack = any(not it[0].serves and it[0].detail != NOT_READY for it in ill)
-        """Whether something works nowhere without which nodes may not be ready."""
+        """Whether a DaemonSet that nodes may need in order to be ready is failing everywhere."""
         self._called_and_ill = any(routes.leading[it] for it in told if _suffers(told[it]))
 
     def explained(self, title: str) -> _Told:
-        """What is said of a workload, behind what explains it."""
+        """Return a workload's findings, preceded by their root cause if one is found."""
         told = self._told[title]
         if told and told[0].detail == NOT_READY and self._nodes_lack:
             return (replace(told[0], suffers=True), *told[1:])
@@ -46,12 +46,13 @@ class Causes:
             is_told = kind is ComplaintKind.NEEDED and bool(self._told.get(thing))
             cause = replace(told[0], kind=kind, thing=thing, detail="", suffers=is_told)
             return (cause, *(it for it in told if it.thing != thing))[:MAX_COMPLAINTS]
-        # Whom nobody calls can be nobody's cause, and somebody else who is ill may well be his.
+        # A workload without a Service cannot cause others to fail, but may be affected by one that
+        # has one.
         is_above = self._called_and_ill and not self._routes.leading[title]
         return (replace(told[0], suffers=is_above), *told[1:])
 
     def _causes(self, maker: Thing, first: Complaint) -> Iterator[tuple[ComplaintKind, str]]:
-        """The surest first."""
+        """Yield the possible causes of a workload's failure, most certain first."""
         for thing in self._needed(maker):
             yield ComplaintKind.NEEDED, thing
         if not first.is_new_release:
@@ -75,7 +76,7 @@ class Causes:
             yield ComplaintKind.NODE, f"Node {ill.pop()}"
 
     def _needed(self, maker: Thing) -> Iterator[str]:
-        """What is behind the Services that it calls, where that does not work, or not always."""
+        """Yield the backends of the Services that a workload calls, if they are down or flapping."""
         for name in self._routes.calls[maker.title]:
             behind = self._routes.behind.get(name, [])
             if name not in self._routes.services or maker in behind:
@@ -88,7 +89,7 @@ class Causes:
                     yield it.title
 
     def _changed(self, maker: Thing, first: Complaint) -> list[str]:
-        """What it uses and was changed just before its trouble began, the newest first."""
+        """Return the objects that a workload uses and that changed just before it failed, newest first."""
         own = {f"{kind} {maker.metadata.name}" for kind in ("ConfigMap", "Secret")}
         own = own.difference(*self._used.values())
         parts = self._cluster.parts[maker.title]
@@ -103,7 +104,7 @@ class Causes:
         return [title for _, title in sorted(found)]
 
     def _unreadable(self, maker: Thing) -> Iterator[str]:
-        """Settings that are not what they are called; or a name server's that asks its machine, which asks it."""
+        """Yield ConfigMaps with files that do not parse in their format, or with a DNS forwarding loop."""
         own = f"ConfigMap {maker.metadata.name}"
         for title in sorted((self._used[maker.title] | {own}) & self._cluster.named.keys()):
             files = self._cluster.named[title].data or {}
@@ -112,7 +113,7 @@ class Causes:
                 yield title
 
     def _rights(self, maker: Thing) -> Iterator[str]:
-        """The binding that leads to no role or to another account, or the role by which nobody can follow a cluster."""
+        """Yield bindings with a missing role or the wrong account, and roles with list but no watch."""
         kinds, named = self._cluster.kinds, self._cluster.named
         pods = (maker.pattern, *self._cluster.pods[maker.title])
         account = next(filter(None, (it.spec.service_account_name for it in pods)), "default")
@@ -131,7 +132,7 @@ class Causes:
             yield from (it.title for it in bindings if it.metadata.name == account)
 
     def _left_over(self, maker: Thing, first: Complaint) -> Iterator[str]:
-        """Where it has just been installed: claims of an earlier time, whose passwords are others."""
+        """For a new installation, yield leftover volume claims whose data has the old passwords."""
         own = self._used[maker.title]
         secrets = {it for it in own if it.startswith("Secret ")}
         own = own.union(*(it for it in self._used.values() if secrets & it))
@@ -143,7 +144,7 @@ class Causes:
 
 
 def _is_about(binding: Thing, namespace: str, account: str) -> bool:
-    """Whether it gives an account something: one for the whole cluster has no namespace of its own."""
+    """Check whether a role binding names the account. A ClusterRoleBinding has no default namespace."""
     own = "" if binding.kind == "ClusterRoleBinding" else namespace
     named = ((it.get("name"), it.get("namespace") or own) for it in binding.subjects or ())
     return (account, namespace) in named

@@ -1,4 +1,4 @@
-"""Why pods do not work, by the workload that has them: the new message, what exists, then who calls whom (pure)."""
+"""Diagnosis of failing pods by workload, from events, objects and dependencies. No I/O."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -16,9 +16,10 @@ from engine.orchestrators.kubernetes.state import Pod
 def complaints_in(
     things: Things, services: Mapping[str, str], now_ms: int
 ) -> dict[str, tuple[Complaint, ...]]:
-    """By service, what keeps its pods from working, the strongest first.
+    """Return, for each service, why its pods do not work, strongest finding first.
 
-    ``services`` has the fleet's names of workloads such as ``Deployment orders``; others are left out.
+    ``services`` maps workload titles such as ``Deployment orders`` to service names. Other
+    workloads are left out.
     """
     judge = _Judge(Cluster(things, now_ms))
     told = {service: judge.explained(title) for title, service in services.items()}
@@ -26,7 +27,7 @@ def complaints_in(
 
 
 class _Judge:
-    """One look at a namespace, by what makes its pods."""
+    """Diagnoses each top-level workload in a snapshot of a namespace."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -39,13 +40,13 @@ class _Judge:
         self._causes = Causes(cluster, self._routes, self._told)
 
     def explained(self, title: str) -> tuple[Complaint, ...]:
-        """What is said of a workload, behind what explains it."""
+        """Return a workload's findings, preceded by their root cause if one is found."""
         it = self._cluster.named.get(title)
         first = self._cluster.maker(it.metadata, title) if it else ""
         return self._causes.explained(first) if first in self._told else ()
 
     def _of(self, maker: Thing) -> tuple[Complaint, ...]:
-        """What is wrong with one workload by itself."""
+        """Return the findings for one workload on its own."""
         if maker.replicas == 0:
             names = (it.metadata.name for it in self._routes.leading[maker.title])
             off = Complaint(ComplaintKind.SWITCHED_OFF, maker.title, serves=True)
@@ -72,7 +73,7 @@ class _Judge:
         return _merged(found)
 
     def _lasting(self, maker: Thing, wanted: int | None) -> Sequence[Pod]:
-        """Its pods, without those that have done their work or were replaced."""
+        """Return a workload's pods, except those that have completed or were replaced."""
         made = self._cluster.pods[maker.title]
         left = [it for it in made if it.status.phase != "Succeeded"]
         there = [it for it in left if it.status.phase != "Failed" and not self._cluster.is_lost(it)]
@@ -80,7 +81,7 @@ class _Judge:
             return ()
         if not wanted or len(there) < wanted:
             return left
-        # Others have taken their place; but what a node lacked, or took too much itself, may do so again.
+        # The failed pods were replaced, but a node problem or excess storage use may recur.
         own = [ComplaintKind.OUT_OF_STORAGE]
         own += [ComplaintKind.NODE] * all(map(self._cluster.works, there))
         late = [it for it in left if self._cluster.is_late(self._cluster.since_ms(it) or 1 << 62)]
@@ -88,13 +89,13 @@ class _Judge:
         return [it for it in left if it in there or it in again]
 
     def _newest(self, maker: Thing) -> Thing:
-        """The newest release's ReplicaSet, or the newest Job; the workload itself where it has none."""
+        """Return a workload's newest ReplicaSet or Job, or the workload itself if it has none."""
         parts = [it for it in self._cluster.parts[maker.title] if it.kind in ("ReplicaSet", "Job")]
         return max(parts, key=lambda it: (it.metadata.revision, it.made_ms), default=maker)
 
 
 def _merged(told: Iterable[Complaint]) -> tuple[Complaint, ...]:
-    """Each once, since it was first so: causes before what others bring, the oldest first."""
+    """Deduplicate findings, keeping the earliest time. Sort causes before symptoms, then by age."""
     found: dict[tuple[ComplaintKind, str], Complaint] = {}
     for it in sorted(told, key=lambda it: it.since_ms):
         found.setdefault((it.kind, it.thing), it)
@@ -102,5 +103,5 @@ def _merged(told: Iterable[Complaint]) -> tuple[Complaint, ...]:
 
 
 def _rank(it: Complaint) -> tuple[bool, bool, bool]:
-    """A node comes after what it may be full of."""
+    """Return a finding's sort key. Node problems come after the findings that may have caused them."""
     return not it.meaning.keeps_from_work, it.meaning.is_symptom, it.kind is ComplaintKind.NODE

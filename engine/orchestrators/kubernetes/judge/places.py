@@ -1,4 +1,4 @@
-"""Why a pod has no node, or its claim no volume: the nodes and claims themselves are asked first (pure)."""
+"""Diagnosis of unscheduled pods and unbound volume claims from nodes and claims. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -20,21 +20,20 @@ from engine.orchestrators.kubernetes.written import amount
 
 CLAIM = "PersistentVolumeClaim"
 MOST = 0.85
-"""Of a node: the rest is taken by what runs on each of them."""
+"""The share of a node that one pod can use. Per-node daemons take the rest."""
 
 
 class Places:
-    """Nodes and volumes of one look at a namespace."""
+    """Diagnoses scheduling and volume problems in a snapshot of a namespace."""
 
     def __init__(self, cluster: Cluster) -> None:
-        """Begin with what is there."""
         self._cluster = cluster
 
     def why(self, pod: Pod) -> Found | None:
-        """What keeps a pod from having a node; None for one that was only just made."""
+        """Return why a pod is not scheduled, or None if it was only just created."""
         placed = pod.condition("PodScheduled")
         told = self._cluster.said(f"Pod {pod.metadata.name}")
-        # The condition is as it is now; events may be of an earlier try.
+        # The condition is current, but events may be from an earlier attempt.
         texts = [it.text for it in told if it.reason != "NotTriggerScaleUp"]
         texts = [placed.message, *texts] if placed and placed.message else texts
         if texts:
@@ -48,10 +47,12 @@ class Places:
         return Found(ComplaintKind.NOT_STARTED, "", "no scheduler has looked at it")
 
     def _by_count(self, pod: Pod, text: str) -> Found | None:
-        """By what holds for the most nodes; those that are kept for the cluster itself were no choice."""
+        """Return the reason that rules out the most nodes, ignoring control-plane nodes."""
         lacks, nodes = lacks_in(text), [*self._cluster.nodes.values()]
         if lacks[Lack.CORDON] and nodes and not any(it.spec.get("unschedulable") for it in nodes):
-            del lacks[Lack.CORDON]  # They are open again, and the scheduler has yet to look anew.
+            del lacks[
+                Lack.CORDON
+            ]  # The nodes were uncordoned, and the scheduler has not retried yet.
             if not lacks.total():
                 return None
         if lacks[Lack.VOLUME] and lacks[Lack.VOLUME] >= max(lacks.values()):
@@ -77,14 +78,14 @@ class Places:
         return Found(ComplaintKind.NO_NODE_FITS)
 
     def _has_grown(self, maker: str) -> bool:
-        """Whether the newest release asks for more than the one before."""
+        """Check whether the newest release requests more resources than the previous one."""
         sets = [it for it in self._cluster.parts[maker] if it.kind == "ReplicaSet"]
         sets.sort(key=lambda it: it.metadata.revision)
         asked: list[Mapping[str, float]] = [{}, {}, *(asked_by(it.pattern) for it in sets)]
         return any(0 < asked[-2].get(it, 0) < wanted for it, wanted in asked[-1].items())
 
     def _take_nobody(self, nodes: Sequence[Thing]) -> bool:
-        """Whether all nodes have taints, and no pod is there that tolerates one of its owner's."""
+        """Check whether all nodes are tainted and no scheduled pod tolerates a custom taint."""
         keys = {str(one.get("key")) for it in nodes for one in it.spec.get("taints") or ()}
         placed = (it for it in self._cluster.things.pods if it.spec.node_name)
         tolerated = {str(one.get("key")) for it in placed for one in it.spec.tolerations or ()}
@@ -93,7 +94,7 @@ class Places:
         return bool(nodes) and not own and len(nodes) in (1, len(choosy))
 
     def source(self, pod: Pod, volumes: Sequence[str]) -> str:
-        """The object that one of the volumes is made of, claims first; empty for none."""
+        """Return the object behind one of ``volumes``, preferring claims, or an empty string."""
         own = {str(it.get("name")): volume_source(pod, it) for it in pod.spec.volumes}
         found = [it for it in ((self._holders | own).get(name, "") for name in volumes) if it]
         if not found and not own.keys() & set(volumes):
@@ -101,14 +102,17 @@ class Places:
         return min(found, key=lambda it: not it.startswith(CLAIM), default="")
 
     def claim(self, pod: Pod) -> str:
-        """The pod's claim that has no volume, else its first; by its name where its volumes are not told."""
+        """Return the pod's unbound claim, or else its first claim.
+
+        If the pod lists no volumes, the claims of the namespace are considered.
+        """
         own = [volume_source(pod, it) for it in pod.spec.volumes]
         own = own or [it.title for it in self._cluster.kinds[CLAIM]]
         claims = (it for it in own if it.startswith(CLAIM))
         return min(claims, key=self.is_bound, default="")
 
     def of_claim(self, claim: str) -> Found:
-        """A claim without a volume, or what it lacks itself by its own events."""
+        """Return the finding for a claim without a volume, using its events to name what is missing."""
         if claim and self._cluster.lacks(claim):
             return Found(ComplaintKind.MISSING, claim)
         if not claim or self.is_bound(claim):
@@ -118,12 +122,12 @@ class Places:
         return next(absent, Found(ComplaintKind.NO_VOLUME, claim, "not bound"))
 
     def is_bound(self, claim: str) -> bool:
-        """Whether a claim has a volume of its own."""
+        """Check whether a claim is bound to a volume."""
         return claim in self._holders.values()
 
     @cached_property
     def _holders(self) -> dict[str, str]:
-        """By volume, the claim that has it."""
+        """The claim to which each volume is bound, by volume name."""
         claims = (it for it in self._cluster.kinds[CLAIM] if it.status.get("phase") != "Pending")
         return {str(it.spec["volumeName"]): it.title for it in claims if it.spec.get("volumeName")}
 
@@ -134,7 +138,7 @@ def _is_too_small(node: Thing, pod: Pod, part: float = 1.0) -> bool:
 
 
 def asked_by(pod: Pod) -> Mapping[str, float]:
-    """How much its containers ask for, in all."""
+    """Return the sum of the resource requests of a pod's containers."""
     found: defaultdict[str, float] = defaultdict(float)
     for it in pod.spec.containers:
         for name, wanted in ((it.get("resources") or {}).get("requests") or {}).items():

@@ -1,4 +1,4 @@
-"""Why one pod does not work: how its last run ended, or the object that Kubernetes names (pure)."""
+"""Diagnosis of one failing pod, from its last exit or the object that Kubernetes names. No I/O."""
 
 from collections.abc import Iterator, Sequence
 
@@ -22,7 +22,7 @@ _NOT_MADE = ("", "ContainerCreating", "PodInitializing")
 _NO_PROGRAM = (126, 127, 128)
 _KILLED = (137, 143)
 _BY_NODE = ("OutOf", "Unexpected", "Preempting", "NodeShutdown", "Shutdown", "Terminated")
-"""How reasons begin for which a node refuses a pod, or ends it."""
+"""Prefixes of the reasons with which a node rejects or terminates a pod."""
 _BY_PROBE = ("Liveness probe failed", "Startup probe failed")
 _SANDBOX = ("FailedCreatePodSandBox", "FailedCreatePodContainer", "NetworkNotReady")
 _MOUNTS = ("FailedMount", "FailedAttachVolume", "FailedMapVolume", "Failed")
@@ -30,16 +30,15 @@ _TIMES_OUT = ("context deadline exceeded", "Client.Timeout", "i/o timeout", "tim
 
 
 class Pods:
-    """Reads pods of one look at a namespace."""
+    """Diagnoses the pods in a snapshot of a namespace."""
 
     def __init__(self, cluster: Cluster) -> None:
-        """Begin with what is around them."""
         self._cluster = cluster
         self._places = Places(cluster)
         self._known: dict[int, Found | None] = {}
 
     def why(self, pod: Pod) -> Found | None:
-        """What keeps it from working, or did of late; None for nothing."""
+        """Return why a pod is failing or failed recently, or None if it is healthy."""
         if id(pod) not in self._known:
             self._known[id(pod)] = self._why(pod)
         return self._known[id(pod)]
@@ -104,13 +103,13 @@ class Pods:
             yield from self._of_making(pod)
 
     def _hangs(self, pod: Pod) -> str:
-        """Whether its probes get no answer at all, be it a bad one."""
+        """Return a note if all of a pod's failed probes timed out, else an empty string."""
         told = [it.text for it in self._about(pod) if it.reason == "Unhealthy"]
         is_silent = told and all(any(one in it for one in _TIMES_OUT) for it in told)
         return "does not answer in time" if is_silent else ""
 
     def _end(self, status: ContainerStatus, *, may_end: bool) -> Terminated | None:
-        """How a container ended that should run; of one that runs again, where it did of late."""
+        """Return a container's unexpected exit. If it is running again, the exit must be recent."""
         end = status.state.terminated or status.last_state.terminated
         if end is None or (may_end and status.state.terminated and not end.exit_code):
             return None
@@ -128,7 +127,7 @@ class Pods:
             return Found(ComplaintKind.CANNOT_START, "", code)
         if is_ready(pod) and status.state.running and status.restart_count < 2:
             return Found(ComplaintKind.AILS_BESIDE, "", "ended once")
-        # A node tells only a few times that it has ended a program for its probe.
+        # The kubelet emits only a few events about killing a container for a failed probe.
         own = next((it for it in pod.spec.containers if it.get("name") == status.name), {})
         is_asked = end.exit_code in (0, 143) and ("livenessProbe" in own or "startupProbe" in own)
         ended_ms = unix_ms(end.finished_at or "")
@@ -138,12 +137,12 @@ class Pods:
         return Found(ComplaintKind.ENDS, "", code)
 
     def _named(self, texts: Sequence[str], said_ms: int = 0) -> Found | None:
-        """What is missing by these words, and still is."""
+        """Return the object that ``texts`` report as missing, if it is still missing."""
         found = (it for it in map(named_in, texts) if it)
         return next((it for it in found if not self._cluster.is_there(it, said_ms)), None)
 
     def _of_waiting(self, pod: Pod, status: ContainerStatus, reason: str) -> Found:
-        """Why a container has no image, or cannot be made."""
+        """Return why a container's image cannot be pulled or the container cannot be created."""
         waiting = [status.state.waiting.message] if status.state.waiting else []
         failed = [it.text for it in self._about(pod) if it.reason == "Failed"]
         told = "\n".join(waiting + failed)
@@ -159,10 +158,12 @@ class Pods:
         return Found(ComplaintKind.NO_IMAGE, "", next((f"image {it}" for it in images if it), ""))
 
     def _of_making(self, pod: Pod) -> Iterator[Found]:
-        """Why containers are not made yet; what is missing explains the rest."""
+        """Yield why a pod's containers are not created yet. A missing object takes precedence."""
         told = [it for it in self._about(pod) if it.reason in (*_MOUNTS, *_SANDBOX)]
-        told.sort(key=lambda it: says(it.text, Says.BY_NODE))  # Who only waits says nothing of why.
-        # Times are told in whole seconds.
+        told.sort(
+            key=lambda it: says(it.text, Says.BY_NODE)
+        )  # Sort timeouts last, because they do not give a cause.
+        # Timestamps have a resolution of one second.
         missing = filter(None, (self._named([it.text], it.last_ms - 1) for it in told))
         found = next(missing, None) or next((self._of_event(pod, it) for it in told), None)
         ails = self._cluster.ails(pod.spec.node_name)
@@ -170,7 +171,7 @@ class Pods:
             yield found or _of_node(pod, ails)
 
     def _holding(self, pod: Pod, claim: str) -> Found | None:
-        """Why another node still has the volume: a pod that does not go, or its own release before."""
+        """Return why another node still holds a volume: a terminating pod, or the previous release."""
         others = [it for it in self._cluster.things.pods if it is not pod and claim in used_by(it)]
         for it in others:
             if it.metadata.deletion_timestamp:

@@ -1,4 +1,4 @@
-"""Why the cluster does not even make pods: a quota, a limit, a right, or whom it asks in vain (pure)."""
+"""Diagnosis of pods that are not created: quotas, limits, permissions and webhooks. No I/O."""
 
 import re
 from collections.abc import Iterator
@@ -12,28 +12,31 @@ from engine.orchestrators.kubernetes.state import unix_ms
 
 _NOT_MADE = ("FailedCreate", "ReplicaSetCreateError", "FailedDaemonPod", "FailedNeedsStart")
 _GAVE_UP = ("BackoffLimitExceeded", "DeadlineExceeded", "PodFailurePolicy")
-"""Of Jobs, whose pods may be gone by then."""
+"""The reasons with which a Job gives up. Its pods may be gone by then."""
 _LIMITED = re.compile(r"\b(?:maximum|minimum|request ratio)\b.{0,60} per \w{1,30} is (\w*)")
 _NO_POLICY = re.compile(r"against any (?:pod security policy|security context constraint)")
 _OF_HOST = re.compile(r"violates PodSecurity [^:]+:[^:]+: (?:host|privileged)")
-"""No change of the program itself helps who has to look after a node."""
+"""Matches a denial of host access. A workload that manages nodes cannot avoid needing it."""
 _ASKED = re.compile(
     r'failed calling (?:admission )?webhook(?: "([a-z0-9.-]{1,253})")?'
     rf"(?:.{{1,300}}?//({LABEL})\.{LABEL}\.svc)?|request did not complete within"
 )
-"""With the webhook that does not answer, and its Service."""
+"""Matches a failed webhook call, and captures the webhook and its Service."""
 
 
 class Refusals:
-    """One look at a namespace."""
+    """Diagnoses why pods are not created in a snapshot of a namespace."""
 
     def __init__(self, cluster: Cluster, pods: Pods) -> None:
-        """``pods`` says what is wrong behind a Service that is asked."""
+        """Use ``pods`` to diagnose the pods behind a webhook's Service."""
         self._cluster = cluster
         self._pods = pods
 
     def of(self, workload: Thing, newest: Thing) -> Iterator[tuple[Found, int]]:
-        """Why no more pods are made for it, and since when; what was refused before the last one is over."""
+        """Yield why a workload's pods are not created, and since when.
+
+        Events from before the newest pod was created are ignored.
+        """
         for maker in {it.title: it for it in (newest, workload)}.values():
             pods = self._cluster.pods[workload.title]
             own = (it.metadata for it in pods if it.metadata.belongs_to(maker.metadata.uid))
@@ -70,13 +73,13 @@ class Refusals:
         return Found(ComplaintKind.REFUSED)
 
     def _asked(self, named: str, service: str, message: str, maker: Thing) -> Found:
-        """Whom the cluster asks in vain: what is wrong behind the Service, else who has it asked."""
+        """Return the finding for a failed webhook: a fault in its pods, or else its configuration."""
         asked = self._cluster.named.get(f"Service {service}")
         behind = self._cluster.found_by(asked) if asked else ()
         ill = next(((it, why) for it in behind if (why := self._pods.why(it))), None)
         if behind and "certificate has expired" in message:
             return Found(ComplaintKind.NO_ANSWER, self._cluster.maker(behind[0].metadata, "Pod"))
-        # What makes nodes ready cannot wait for somebody who waits for a node.
+        # A DaemonSet that makes nodes ready must not depend on a webhook that needs a ready node.
         if ill and not (maker.kind == "DaemonSet" and ill[1].kind is ComplaintKind.NODE):
             own_title = self._cluster.maker(ill[0].metadata, "Pod")
             return ill[1] if ill[1].thing else Found(ComplaintKind.NO_ANSWER, own_title)

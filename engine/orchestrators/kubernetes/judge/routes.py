@@ -1,4 +1,4 @@
-"""What leads to pods, and whether it does: Services, Ingresses, autoscalers and network policies (pure)."""
+"""Diagnosis of Services, Ingresses, autoscalers and network policies. No I/O."""
 
 import re
 from collections import defaultdict
@@ -13,35 +13,35 @@ from engine.orchestrators.kubernetes.judge.uses import called_by, containers
 from engine.orchestrators.kubernetes.state import Pod
 
 MAX_DEPTH = 12
-"""Of an Ingress or the like that is looked into."""
+"""Maximum nesting depth that is searched in an Ingress or a similar object."""
 DNS_PORT = 53
 LEAST_PORT = 80
-"""What stands behind a name and is less may be the version of an image."""
+"""A smaller number after a name may be an image version rather than a port."""
 _CALLED = ("service", "services", "backendRefs", "defaultBackend")
-"""Fields with the name of a Service beside a port."""
+"""Fields that contain a Service name and a port."""
 _PORT = ("containerPort", "name")
 _MEASURES = re.compile(r"metric|prom|admin|health|debug")
 _WORKING = ("ScalingActive", "AbleToScale")
-"""Conditions that hold for an autoscaler that works."""
+"""Conditions that are true for a working autoscaler."""
 
 
 class Routes:
-    """One look at a namespace."""
+    """Diagnoses how traffic reaches the pods in a snapshot of a namespace."""
 
     def __init__(self, cluster: Cluster, makers: Sequence[Thing]) -> None:
-        """Find out who calls whom; ``makers`` are workloads that nobody else made."""
+        """Build the call graph of ``makers``, the top-level workloads."""
         self._cluster = cluster
         self.services = {it.metadata.name: it for it in cluster.kinds["Service"]}
         entries = (*cluster.kinds["Ingress"], *cluster.kinds["HTTPRoute"])
         self._entries = [(it, *self._led_to(it)) for it in entries]
         self.behind: dict[str, list[Thing]] = {name: [] for name in self.services}
-        """By Service, the workloads whose pods it looks for, also before there are any."""
+        """For each Service, the workloads that it selects, even if they have no pods yet."""
         self.leading: defaultdict[str, list[Thing]] = defaultdict(list)
-        """By workload, the Services that look for its pods."""
+        """For each workload, the Services that select its pods."""
         self.calls: dict[str, dict[str, int]] = {}
-        """By workload, what its settings name, with the port where that is told."""
+        """For each workload, the host names in its settings, with the port if one is given."""
         self.callers: defaultdict[str, list[Thing]] = defaultdict(list)
-        """By Service, the workloads whose settings name it."""
+        """For each Service, the workloads whose settings mention it."""
         by_label: defaultdict[tuple[str, str], list[Thing]] = defaultdict(list)
         for it in self.services.values():
             for label in list(it.selector.items())[:1]:
@@ -59,11 +59,11 @@ class Routes:
                     self.callers[name].append(it)
 
     def leads_nowhere(self, service: Thing) -> bool:
-        """Whether nothing that works is behind a Service."""
+        """Check whether a Service has no working pod."""
         return not any(map(self._cluster.works, self._cluster.found_by(service)))
 
     def astray(self, maker: Thing, well: Sequence[Pod]) -> Iterator[Found]:
-        """What keeps others from reaching pods that work, the surest first."""
+        """Yield the routing problems of a workload's healthy pods, most certain first."""
         leading = self.leading[maker.title]
         if not leading:
             meant = self._meant_for(maker, well[0])
@@ -82,7 +82,7 @@ class Routes:
                 yield Found(ComplaintKind.CALLS_NOBODY, "", f"Service {name}")
 
     def _beside(self, maker: Thing) -> Iterator[Found]:
-        """What leads to pods or looks after them, and is wrong or complains."""
+        """Yield findings for a workload's broken Ingresses, Services and autoscalers."""
         kinds, leading = self._cluster.kinds, self.leading[maker.title]
         names = {maker.metadata.name, *(it.metadata.name for it in leading)}
         for it, there, is_whole in self._entries:
@@ -98,7 +98,7 @@ class Routes:
                 yield Found(ComplaintKind.AILS_BESIDE, it.title)
 
     def _meant_for(self, maker: Thing, pod: Pod) -> Iterator[Thing]:
-        """Services that find no pod, and have the workload's name or look for values that its pods have."""
+        """Yield Services that select no pod but match the workload's name or label values."""
         own = maker.metadata.name
         values = {*pod.metadata.labels.values(), own}
         entries = (there for it, there, _ in self._entries if it.title == f"Ingress {own}")
@@ -110,13 +110,13 @@ class Routes:
                 yield it
 
     def _led_to(self, route: Thing) -> tuple[set[str], bool]:
-        """The Services that an Ingress names and there are, and whether all that it names is there."""
+        """Return the existing Services that an Ingress names, and whether all its backends exist."""
         named = [*_pointers(route.spec)]
         there = {name for name, _ in named if name in self.services}
         return there, all(self._has(*it) for it in named)
 
     def _has(self, name: str, port: object) -> bool:
-        """Whether there is such a Service, with that port; one without an address of its own leads to any."""
+        """Check whether a Service exists and has ``port``. Headless and ExternalName ones have any."""
         it = self.services.get(name)
         if it is None:
             return False
@@ -124,12 +124,15 @@ class Routes:
         return is_any or any(port in one.values() for one in it.spec.get("ports") or ())
 
     def cutting_off(self, maker: Thing, pods: Sequence[Pod]) -> str:
-        """The policy that keeps pods from what they call, or from asking for its address; empty for none."""
+        """Return the policy that blocks pods from their dependencies or DNS, or an empty string."""
         called = [one for name in self.calls[maker.title] for one in self.behind.get(name, ())]
         return self._closing(pods, "Egress", called) if called else ""
 
     def _closing(self, pods: Sequence[Pod], way: str, others: Sequence[Thing]) -> str:
-        """The policy by which some of ``others`` are kept from pods or these from them, or nobody is let through."""
+        """Return the policy that blocks traffic between ``pods`` and ``others``, or an empty string.
+
+        ``way`` is ``Ingress`` or ``Egress``. A policy that allows no traffic at all also counts.
+        """
         there = self._cluster.kinds["NetworkPolicy"] if pods else ()
         there = [it for it in there if way in (it.spec.get("policyTypes") or ("Ingress",))]
         about = [it for it in there if it.selects(pods[0].metadata.labels)]
@@ -141,26 +144,27 @@ class Routes:
 
 
 def misses(service: Thing, pod: Pod) -> bool:
-    """Whether a Service sends to a port that a pod cannot have, by its name, its protocol or all that it declares."""
+    """Check whether a Service targets a port that a pod lacks, by name, number or protocol."""
     programs = [it.get("ports") or () for it in containers(pod)]
     own = [{port.get("containerPort") for port in them} for them in programs]
     listed = [port for it in programs for port in it]
     ways = {(it.get(key), it.get("protocol") or "TCP") for it in listed for key in _PORT}
-    # Nobody has to declare ports: only where a single program does so, and for more than its measures, is it all.
+    # Declaring ports is optional. The list counts as complete only for a single container that
+    # declares no metrics or admin port.
     is_all = len(own) == 1 and not any(map(_MEASURES.search, map(str, listed)))
     for it in service.spec.get("ports") or ():
         port, target = it.get("port"), it.get("targetPort") or it.get("port")
         is_sure = isinstance(target, str) or any(target == one for one, _ in ways)
         if (is_sure or (listed and is_all)) and (target, it.get("protocol") or "TCP") not in ways:
             return True
-        # Who listens there is another program than the one to which it leads.
+        # The Service's port belongs to a different container than its target port.
         if isinstance(target, int) and any(port in it and target not in it for it in own):
             return True
     return False
 
 
 def _pointers(value: object, depth: int = 0) -> Iterator[tuple[str, object]]:
-    """Each Service that a part of a ``spec`` names, with its port."""
+    """Yield each Service name and port that a part of a ``spec`` references."""
     if depth > MAX_DEPTH or not isinstance(value, dict | list):
         return
     if isinstance(value, dict) and "serviceName" in value:
@@ -176,7 +180,7 @@ def _pointers(value: object, depth: int = 0) -> Iterator[tuple[str, object]]:
 
 
 def _lets(rule: Mapping[str, Any], pod: Pod) -> bool:
-    """Whether a rule is about a pod; of other namespaces and machines that is assumed."""
+    """Check whether a policy rule matches a pod. Namespace and IP selectors are assumed to match."""
     peers = rule.get("from") or rule.get("to") or ()
     own = [Thing(spec=it) for it in peers if it.keys() == {"podSelector"}]
     return len(own) < len(peers) or not peers or any(it.selects(pod.metadata.labels) for it in own)

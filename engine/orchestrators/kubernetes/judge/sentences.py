@@ -1,7 +1,7 @@
-"""Reads the sentences in which Kubernetes itself names an object or counts nodes (pure).
+"""Parsing of Kubernetes messages that name an object or count nodes. No I/O.
 
-What a program, a registry or a user has put into a message is passed over: only what can be a name is taken, and
-only from its known place.
+Text that a program, a registry or a user put into a message is ignored. Only valid object names are
+extracted, and only from known positions.
 """
 
 import re
@@ -12,18 +12,18 @@ from typing import NamedTuple
 from engine.cluster.complaints import ComplaintKind
 
 MAX_CHARACTERS = 2_048
-"""Of a message that are looked at."""
+"""Only this many characters of a message are parsed."""
 LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)"
 NAMED = re.compile(r"Nodes|Controllers|[A-Za-z][A-Za-z0-9]{0,39} [a-z0-9][a-z0-9.-]{0,252}")
-"""An object as the cluster names it: no other words may be passed on."""
+"""Matches a valid object title. No other text from a message may be passed on."""
 _KINDS = (
     *("Cluster Secret Store", "Secret Store", "Cluster Issuer", "Issuer", "Secret", "Config Map"),
     *("Persistent Volume Claim", "Persistent Volume", "Storage Class", "Resource Claim Template"),
     *("Resource Claim", "Service Account", "Service", "Priority Class", "Runtime Class"),
     *("Namespace", "Node"),
 )
-"""What pods need, the longer names first. Messages write them as here, in one word, or as the API's path."""
+"""Kinds that pods depend on, longer names first. Messages spell them with spaces, as one word, or as an API path."""
 _TITLES = {it.replace(" ", "").lower(): it.replace(" ", "") for it in _KINDS}
 _OBJECT = (
     rf"(?<![\w.-])((?i:{'|'.join(it.replace(' ', '[ -]?') for it in _KINDS)}))"
@@ -52,17 +52,17 @@ _EXACT = {
 
 
 class Found(NamedTuple):
-    """What is wrong with an object."""
+    """What is wrong with a Kubernetes object."""
 
     kind: ComplaintKind
     thing: str = ""
-    """Empty for whatever made the pods in question."""
+    """The object's title, or empty for the workload that owns the affected pods."""
     detail: str = ""
 
 
 def named_in(message: str) -> Found | None:
-    """The object that Kubernetes says is absent, incomplete or used up; None where it names none."""
-    # What follows are the words of whoever wrote a webhook.
+    """Return the object that a message reports as missing, incomplete or exhausted, or None."""
+    # The rest is text from a third-party webhook.
     text = message[:MAX_CHARACTERS].partition("denied the request")[0]
     for sentence, (kind, of) in _EXACT.items():
         if found := re.search(sentence, text):
@@ -77,7 +77,7 @@ def named_in(message: str) -> Found | None:
 
 
 def volume_key_in(message: str) -> str:
-    """The key that a volume asks for and its Secret or ConfigMap lacks; empty for none."""
+    """Return the key that a volume needs and its Secret or ConfigMap lacks, or an empty string."""
     found = _VOLUME_KEY.search(message[:MAX_CHARACTERS])
     return f"key {found[1]}" if found else ""
 
@@ -87,14 +87,14 @@ _UNMOUNTED = re.compile(r"\bunmounted volumes=\[([a-z0-9. -]{1,1000})\]")
 
 
 def volumes_in(message: str) -> list[str]:
-    """The volumes that a message is about, as the pod or the cluster calls them."""
+    """Return the names of the volumes that a message mentions."""
     text = message[:MAX_CHARACTERS]
     listed = _UNMOUNTED.search(text)
     return [*_VOLUME.findall(text), *(listed[1].split() if listed else ())]
 
 
 class Lack(Enum):
-    """Why a node is none for a pod, by the words for it; what comes first here counts."""
+    """Why a pod does not fit a node. Each value is a regular expression, and the first match counts."""
 
     VOLUME = r"(?i)unbound|volume node affinity|pvc|persistentvolume|find available persistent"
     CORDON = r"(?i)unschedulable"
@@ -103,7 +103,7 @@ class Lack(Enum):
     ROOM = r"Insufficient|Too many pods|ExceedsFree|enough resource|(?i:max ?volume ?count)"
     TAINT = r"(?i)taint"
     WISH = ""
-    """It is not what the pod asks for."""
+    """The node does not match the pod's selector or affinity."""
 
 
 _NUMBER = re.compile(r"(?<![\w/-])(\d{1,6})(?![\w/])")
@@ -111,7 +111,7 @@ _SHORT_OF = re.compile(r"Insufficient ([A-Za-z0-9./-]{1,63})")
 
 
 def lacks_in(message: str) -> Counter[Lack]:
-    """How many nodes the scheduler passes over for what."""
+    """Count the nodes that a scheduler message rules out, by reason."""
     text = message[:MAX_CHARACTERS].partition("preemption:")[0]
     found: Counter[Lack] = Counter()
     for part in re.split(r", (?![^{]*\})|available: |following predicates:+ |nodes ?: ", text):
@@ -123,34 +123,34 @@ def lacks_in(message: str) -> Counter[Lack]:
 
 
 def short_of(message: str) -> str:
-    """What there is too little of; empty where it is not told."""
+    """Return a note on the resource that a message reports as insufficient, or an empty string."""
     found = _SHORT_OF.search(message[:MAX_CHARACTERS])
     return f"too little {found[1].lower().rstrip('.')}" if found else ""
 
 
 class Says(Enum):
-    """What a node's message comes down to, by its words."""
+    """Categories of kubelet messages. Each value is a regular expression."""
 
     MACHINE = (
         r"no space left on device|cannot allocate memory|input/output error|too many open files"
         r"|read-only file system|resource temporarily unavailable"
     )
-    """A machine has run out of something, or has a broken disk."""
+    """The node has run out of a resource or has a broken disk."""
     NO_DRIVER = r"need a /sbin/mount|unknown filesystem type|registered CSI drivers|not contain driver|csi\.sock"
-    """It has not what it takes to mount such a volume."""
+    """The node lacks the driver to mount this type of volume."""
     NO_SANDBOX = r"sandbox image|failed pulling image|/(?:containerd|crio|docker)\.sock"
-    """It has not what every pod begins with."""
+    """The node lacks the sandbox image or the container runtime."""
     BY_NODE = r"(?i)timeout expired|timed out waiting|deadline ?exceeded|\.MountDevice failed"
-    """It has the volume, and cannot mount it."""
+    """The node has the volume but cannot mount it."""
     FOR_NOBODY = (
         r"(?i:toomanyrequests)|no match(?:ing manifest| for platform)|manifest unknown|: not found"
         r"|no such host|x509: "
     )
-    """Nobody could pull the image, with whatever login."""
+    """The image cannot be pulled with any credentials."""
     TOOK_MUCH = r"was using (?:\d{7,20}Ki|\d{1,9}[GT]i)\b"
-    """A pod that was thrown out had a gigabyte or more: most have next to nothing."""
+    """An evicted pod used a gigabyte or more. Most pods use almost nothing."""
 
 
 def says(message: str, *any_of: Says) -> bool:
-    """Whether a message comes down to one of these."""
+    """Check whether a message matches any of the given patterns."""
     return any(re.search(it.value, message[:MAX_CHARACTERS]) for it in any_of)

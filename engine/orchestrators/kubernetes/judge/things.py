@@ -1,6 +1,6 @@
-"""A namespace's objects and events, as ``kubectl get -o json`` prints them (pure).
+"""Parsing of a namespace's objects and events from ``kubectl get -o json``. No I/O.
 
-One strange object must not hide the others: what cannot be read is counted and left out.
+An object that cannot be parsed is counted and skipped, so that it does not hide the others.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,7 +13,7 @@ from engine.bounded_json import uncollected
 from engine.orchestrators.kubernetes.state import Condition, Metadata, Pod, unix_ms
 
 MAX_THINGS = 20_000
-"""Of one look at a namespace."""
+"""Maximum number of objects in one snapshot of a namespace."""
 SERIES_MS = 1_860_000
 MAKERS = (
     *("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob"),
@@ -22,7 +22,7 @@ MAKERS = (
 
 
 class Event(msgspec.Struct, frozen=True, rename="camel", dict=True):
-    """Something that happened, told once for all times that it did."""
+    """A Kubernetes event, which aggregates all its repetitions."""
 
     involved_object: dict[str, Any] | None = None
     type: str | None = ""
@@ -36,34 +36,34 @@ class Event(msgspec.Struct, frozen=True, rename="camel", dict=True):
 
     @cached_property
     def about(self) -> str:
-        """``Pod orders-1``."""
+        """The title of the involved object, such as ``Pod orders-1``."""
         it = self.involved_object or {}
         return f"{it.get('kind')} {it.get('name')}"
 
     @cached_property
     def text(self) -> str:
-        """Its message."""
+        """The event's message."""
         return self.message or ""
 
     @cached_property
     def first_ms(self) -> int:
-        """When it happened first."""
+        """When the event first occurred."""
         return unix_ms(self.first_timestamp or self.event_time or "")
 
     @cached_property
     def last_ms(self) -> int:
-        """When it was told last."""
+        """When the event was last recorded."""
         again = str((self.series or {}).get("lastObservedTime") or "")
         return unix_ms(again or self.last_timestamp or self.event_time or "")
 
     @cached_property
     def until_ms(self) -> int:
-        """Until when it may have gone on: of a series, only each half hour is written down."""
+        """The latest time at which the event may have occurred. A series is updated only every 30 min."""
         return self.last_ms + SERIES_MS * bool(self.series)
 
 
 class Thing(msgspec.Struct, frozen=True, rename="camel", dict=True):
-    """Any object that is neither a pod nor an event."""
+    """Any Kubernetes object other than a pod or an event."""
 
     kind: str = ""
     metadata: Metadata = Metadata()
@@ -71,42 +71,42 @@ class Thing(msgspec.Struct, frozen=True, rename="camel", dict=True):
     status: dict[str, Any] = {}
     data: dict[str, Any] | None = None
     webhooks: tuple[dict[str, Any], ...] = ()
-    """Whom the cluster asks before it makes something."""
+    """The admission webhooks of a webhook configuration."""
     role_ref: dict[str, Any] = {}
     subjects: tuple[dict[str, Any], ...] | None = ()
     rules: tuple[dict[str, Any], ...] | None = ()
 
     @cached_property
     def title(self) -> str:
-        """``Deployment orders``."""
+        """The kind and name, such as ``Deployment orders``."""
         return f"{self.kind} {self.metadata.name}"
 
     @cached_property
     def made_ms(self) -> int:
-        """When it was made."""
+        """When the object was created."""
         return unix_ms(self.metadata.creation_timestamp)
 
     @cached_property
     def conditions(self) -> Sequence[Condition]:
-        """What is said of it for as long as it is so."""
+        """The conditions in the object's status."""
         try:
             return msgspec.convert(self.status.get("conditions") or (), tuple[Condition, ...])
         except msgspec.ValidationError:
-            return ()  # Of kinds that anybody may make up.
+            return ()  # Custom resources may use any format.
 
     @cached_property
     def replicas(self) -> int | None:
-        """How many pods it shall have; None where it decides that itself."""
+        """The desired number of pods, or None if the workload does not specify one."""
         told = self.spec.get("replicas")
         return told if isinstance(told, int) and "Job" not in self.kind else None
 
     @cached_property
     def pattern(self) -> Pod:
-        """What its pods are made from, as if it were one of them."""
+        """The workload's pod template, represented as a pod."""
         try:
             spec = (self.spec.get("jobTemplate") or {}).get("spec") or self.spec
             told = spec.get("template") or {}
-            # Beside these, it has a time of null.
+            # Keep only the labels, because the template's metadata also has a null timestamp.
             labels = (told.get("metadata") or {}).get("labels") or {}
             return msgspec.convert({**told, "metadata": {"labels": labels}}, Pod)
         except (msgspec.ValidationError, AttributeError):
@@ -114,13 +114,13 @@ class Thing(msgspec.Struct, frozen=True, rename="camel", dict=True):
 
     @cached_property
     def selector(self) -> Mapping[str, Any]:
-        """The labels by which a Service, a policy or a budget finds pods."""
+        """The labels by which a Service, network policy or disruption budget selects pods."""
         told = self.spec.get("podSelector", self.spec.get("selector"))
         told = told if isinstance(told, dict) else {}
         return told.get("matchLabels") or ({} if "matchExpressions" in told else told)
 
     def selects(self, labels: Mapping[str, str]) -> bool:
-        """Whether it is about pods with these labels."""
+        """Check whether the object's selector matches a pod with these labels."""
         told = self.spec.get("podSelector") or self.spec.get("selector") or {}
         for it in told.get("matchExpressions") or ():
             value, among = labels.get(str(it.get("key"))), it.get("values")
@@ -131,21 +131,21 @@ class Thing(msgspec.Struct, frozen=True, rename="camel", dict=True):
 
 
 class Things(msgspec.Struct, frozen=True, dict=True):
-    """All that was told of a namespace, and of nodes where these may be read."""
+    """All objects that were read from a namespace, and the nodes if they are readable."""
 
     pods: tuple[Pod, ...] = ()
     events: tuple[Event, ...] = ()
     others: tuple[Thing, ...] = ()
     dropped: int = 0
-    """Objects that could not be read, or were too many."""
+    """Number of objects that could not be parsed or exceeded the limit."""
     is_whole: bool = True
-    """Whether all was told that is asked for, so that settings which are not here do not exist."""
+    """Whether the listing is complete, so that a ConfigMap that is not in it does not exist."""
     unheeded: Mapping[str, int] = {}
-    """By title, workloads whose newest order no controller has seen, and since when that is so."""
+    """Workloads whose latest generation no controller has observed, by title, with the time since when."""
 
     @cached_property
     def workloads(self) -> Sequence[Thing]:
-        """What makes pods, or makes what makes them."""
+        """The objects that create pods, directly or indirectly."""
         return [it for it in self.others if it.kind in MAKERS]
 
 
@@ -163,7 +163,7 @@ _KNOWN = {"", *_READ, *MAKERS, "Node", "Service", "PersistentVolumeClaim"}
 
 @uncollected()
 def things_in(printed: Iterable[str]) -> Things:
-    """What ``kubectl get`` printed, each list as JSON."""
+    """Parse the JSON lists that ``kubectl get`` printed."""
     items: list[msgspec.Raw] = []
     dropped = 0
     for text in printed:
@@ -180,6 +180,8 @@ def things_in(printed: Iterable[str]) -> Things:
             field, of = _READ.get(kind, ("others", Thing))
             found[field].append(msgspec.json.decode(raw, type=of))
         except (msgspec.DecodeError, RecursionError):
-            dropped += kind in _KNOWN  # Other kinds may look like anything.
+            dropped += (
+                kind in _KNOWN
+            )  # Other kinds may have any structure, so they are not counted.
     pods, events, others = map(tuple, found.values())
     return Things(pods, events, others, dropped)

@@ -1,4 +1,4 @@
-"""What pods use of their namespace: objects by name, and Services that they call (pure)."""
+"""The dependencies of a pod: the objects that it references and the Services that it calls. No I/O."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -7,14 +7,14 @@ from typing import Any
 from engine.orchestrators.kubernetes.state import Pod
 
 MAX_WORDS = 65_536
-"""Characters of a pod's settings and commands that are looked at for Services."""
+"""Number of characters of a pod's environment and commands that are searched for Services."""
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]{0,20}://(?:[^/@\s]{0,200}@)?")
 _HOST = re.compile(
     r"(?<![^\s,;=\"'(])([a-z][a-z0-9-]{0,62}(?:\.[a-z0-9-]{1,63}){0,6})(?::(\d{2,5})(?!\d))?(?![\w.-])"
 )
-"""A name by which something may be called, alone or before a port, a path or the next one."""
+"""Matches a possible host name, alone or followed by a port, a path or another name."""
 _BY_ITSELF = re.compile(r"(?:\bCONFIG_\w+_NAME|configmaps?)=(?:\S+/)?([a-z0-9][a-z0-9.-]*)")
-"""How a variable or an argument gives the name of a ConfigMap."""
+"""Matches a variable or argument that names a ConfigMap."""
 _SOURCES = {
     "secret": ("Secret", "secretName"),
     "configMap": ("ConfigMap", "name"),
@@ -24,11 +24,11 @@ _SOURCES = {
     "secretKeyRef": ("Secret", "name"),
     "configMapKeyRef": ("ConfigMap", "name"),
 }
-"""By the field in which it stands, what a volume or a variable is made of."""
+"""For each source field of a volume or variable, the object kind and the key that holds its name."""
 
 
 def _sources_of(part: Mapping[str, Any]) -> Iterator[str]:
-    """Each object of which a volume or a variable is made, those that may be missing left out."""
+    """Yield each object that a volume or variable requires. Optional ones are skipped."""
     for field, (kind, key) in _SOURCES.items():
         told = part.get(field)
         if isinstance(told, dict) and not told.get("optional"):
@@ -38,14 +38,17 @@ def _sources_of(part: Mapping[str, Any]) -> Iterator[str]:
 
 
 def volume_source(pod: Pod, volume: Mapping[str, Any]) -> str:
-    """``Secret orders-key``; empty for what is no object, such as a folder of the node."""
+    """Return the object behind a volume, such as ``Secret orders-key``.
+
+    Return an empty string for a volume without one, such as a host path.
+    """
     if "ephemeral" in volume:
         return f"PersistentVolumeClaim {pod.metadata.name}-{volume.get('name')}"
     return next(_sources_of(volume), "")
 
 
 def containers(pod: Pod) -> Sequence[Mapping[str, Any]]:
-    """All that a pod has, in the order in which they start."""
+    """Return all containers of a pod, in start order."""
     return (*pod.spec.init_containers, *pod.spec.containers)
 
 
@@ -54,7 +57,7 @@ def _variables(pod: Pod) -> list[Mapping[str, Any]]:
 
 
 def used_by(pod: Pod) -> set[str]:
-    """Whatever it mounts, or reads its settings from."""
+    """Return the objects that a pod mounts or takes its environment from."""
     parts = [it.get("valueFrom") or {} for it in _variables(pod)]
     parts += [it for one in containers(pod) for it in one.get("envFrom") or ()]
     found = {volume_source(pod, it) for it in pod.spec.volumes}
@@ -62,14 +65,17 @@ def used_by(pod: Pod) -> set[str]:
 
 
 def named_by(pod: Pod) -> set[str]:
-    """ConfigMaps that it reads by itself, as its settings say."""
+    """Return the ConfigMaps that a pod reads itself, according to its variables and arguments."""
     words = [f"{it.get('name')}={it.get('value')}" for it in _variables(pod)]
     words += [str(word) for it in containers(pod) for word in it.get("args") or ()]
     return {f"ConfigMap {name}" for name in _BY_ITSELF.findall(" ".join(words)[:MAX_WORDS])}
 
 
 def called_by(pod: Pod) -> dict[str, int]:
-    """Names in its settings and commands that may be Services of its own namespace, each with its port; 0 for none."""
+    """Return the possible Service names in a pod's environment and commands, with port or 0.
+
+    Only names in the pod's own namespace are included.
+    """
     words = [str(it.get("value") or "") for it in _variables(pod)]
     for it in containers(pod):
         words += map(str, (*(it.get("command") or ()), *(it.get("args") or ())))
@@ -79,7 +85,10 @@ def called_by(pod: Pod) -> dict[str, int]:
 
 
 def _service_in(host: str, namespace: str) -> str:
-    """The Service in ``rows``, ``rows.shop.svc`` and ``rows-0.rows``; empty for a name from outside."""
+    """Return the Service name in a host such as ``rows``, ``rows.shop.svc`` or ``rows-0.rows``.
+
+    Return an empty string for an external host.
+    """
     words = host.split(".")
     for place, name in enumerate(words[:2]):
         behind = words[place + 1 :]
