@@ -1,5 +1,6 @@
-"""One account of an incident, wherever it is told.
+"""The incident summary, shared by notifications, postmortems, incident lists and ``ask``.
 
-``making`` computes it from the log and from what the engine saw; ``words`` says it. Messages, postmortems,
-lists and answers read these two, and have no words of their own for the same thing.
+``engine.account.making`` builds the summary from the ledger and the engine's observations, and
+``engine.account.words`` formats it as text. All other code uses these two modules, so an incident
+is described the same way everywhere.
 """

@@ -1,4 +1,4 @@
-"""What was done about an incident, by whom, and whether it helped; and what was altered before it (pure)."""
+"""The actions taken during an incident, their effect, and the changes before it. No I/O."""
 
 from collections.abc import Collection, Container, Iterable, Iterator
 
@@ -9,10 +9,10 @@ from engine.council.state import Attempt, Incident
 from engine.vocabulary import Alteration, Altered, AuthorId, Doer, OutcomeKind, Repair, Step
 
 CHANGED_MS = 3_600_000
-"""What was altered so long before an incident may have to do with it."""
+"""A change made up to this long before an incident is listed as a possible cause."""
 MOST_CHANGES = 5
 
-# --- what was altered -----------------------------------------------------------------------------
+# --- changes before the incident ------------------------------------------------------------------
 
 
 def _altered(
@@ -22,7 +22,7 @@ def _altered(
     to_ms: int,
     what: Container[Alteration] = ALTERED,
 ) -> list[Altered]:
-    """What was altered between two moments at services that ``incident`` may come from."""
+    """Return the changes in a time range to services that may have caused ``incident``."""
     if council is None or not council.lives:
         return []
     diagnosis = incident.told_diagnosis
@@ -35,7 +35,7 @@ def _altered(
         for life in council.lives.values()
         for it in life
         if from_ms <= it.at_ms and (not to_ms or it.at_ms < to_ms) and it.what in what
-        # What is called by those that show it may be why they do.
+        # A dependency of an affected service may be the cause.
         if it.service in near or not shown.isdisjoint(callers_of(it.service))
     ]
     return sorted(found, key=lambda it: it.at_ms)
@@ -44,7 +44,7 @@ def _altered(
 def changes_before(
     incident: Incident, council: Council | None, since_ms: int, commits: Iterable[Commits] = ()
 ) -> Iterator[Change]:
-    """What was altered shortly before ``since_ms``, at the services that it may come from."""
+    """Yield the changes shortly before ``since_ms`` to services that may be the cause."""
     if not since_ms:
         return
     told = {*ALTERED, Alteration.ENDED}
@@ -70,15 +70,15 @@ _DOERS = {
 
 
 def doer(by: Doer) -> str:
-    """Who that is, in words."""
+    """Return the display name of the actor that made a change, such as "a deployment"."""
     return _DOERS[by]
 
 
-# --- what was done, and whether it helped ---------------------------------------------------------
+# --- actions taken and their effect ---------------------------------------------------------------
 
 
 def done_by(attempt: Attempt) -> tuple[Repair, ...]:
-    """The actions of an attempt that were carried out."""
+    """Return the actions of a remediation attempt that were carried out."""
     if attempt.certificate is None:
         return ()
     actions = attempt.certificate.plan.actions
@@ -90,7 +90,7 @@ def done_by(attempt: Attempt) -> tuple[Repair, ...]:
 
 
 def failed_in(attempt: Attempt) -> tuple[Repair, ...]:
-    """The first action of an attempt of which none was carried out, as far as anybody knows."""
+    """Return the first action of an attempt if none of its actions is known to have completed."""
     if attempt.certificate is None or not attempt.outcomes or done_by(attempt):
         return ()
     return attempt.certificate.plan.actions[:1]
@@ -107,7 +107,7 @@ def deeds_in(
     ended_ms: int,
     taken_over_by: str = "",
 ) -> Iterator[Deed]:
-    """All that was done from ``since_ms`` to ``ended_ms``: by the swarm, then by others."""
+    """Yield the actions taken from ``since_ms`` to ``ended_ms``, the swarm's first."""
     others = []
     if since_ms:
         for it in _altered(incident, council, since_ms, ended_ms):
@@ -132,7 +132,7 @@ def deeds_in(
 def helped_by(
     incident: Incident, attempt: Attempt, council: Council | None
 ) -> tuple[bool | None, str]:
-    """Whether what was done in ``attempt`` ended the incident, and how one knows; None where nobody can tell."""
+    """Return whether ``attempt`` resolved the incident (None if unknown), and the reason."""
     case = council.cases.get(incident.key) if council is not None else None
     if attempt.undo_outcomes:
         return False, "it got worse, and that was undone"

@@ -1,8 +1,8 @@
-"""What users felt of an incident, counted out of the engine's own pictures (pure).
+"""Measurement of an incident's user impact from the engine's state snapshots. No I/O.
 
-Two things are measured. The share is that of the promise, by whoever asks the promised page all the time; where
-nobody does, it is that of all requests from outside. How many requests failed is known of the latter alone, so
-"of how many" is told only where the share is theirs, too.
+The failure rate comes from the probe of the user-facing URL or, without a probe, from all external
+requests. The number of failed requests always comes from external requests, so the total number of
+requests is reported only when the failure rate comes from them too.
 """
 
 from collections import deque
@@ -15,25 +15,28 @@ from engine.account.model import Account, Beside, Commits, Felt
 from engine.stream.state import Health, LinkRow, ScreenState
 
 MOST_GAP_MS = 5_000
-"""Between two pictures: for longer nobody knows what was asked."""
+"""Maximum gap between two state snapshots. Requests during a longer gap are not counted."""
 MAX_PAUSE_MS = 60_000
-"""After a longer one, earlier wall-clock times cannot be compared with later ones."""
+"""After a pause longer than this, earlier wall-clock times are not comparable with later ones."""
 CALM_MS = 10_000
-"""Served for so long on end, users are well again; a shorter pause belongs to what fails."""
+"""Users count as recovered after this long without failures.
+
+A shorter break is part of the outage.
+"""
 NEWEST_MS = 30_000
-"""What fails now is reckoned over about so long."""
+"""Approximate time window over which the current failure rate is averaged."""
 MOST_RECENT = 64
-"""Pictures from before an incident was noticed: users had felt it by then."""
+"""Number of recent state snapshots kept to measure the impact before an incident was detected."""
 LEAST_PERMILLE = 20
-"""Less of their requests that fail is nothing that users would call broken."""
+"""Minimum share of failed requests, in per mille, that counts as user impact."""
 MOST_KEPT = 64
-"""Incidents that are counted for."""
+"""Maximum number of incidents whose user impact is tracked."""
 OURS = "users"
-"""Who asks the promised page every few seconds: the swarm itself, in its users' place."""
+"""Caller name of the swarm's own probe, which requests the user-facing URL every few seconds."""
 
 
 def is_discontinuous(passed_ms: int) -> bool:
-    """Check whether the clock was stepped, or the process stood still, between two readings."""
+    """Check whether the clock jumped or the process was suspended between two readings."""
     return not -MOST_GAP_MS <= passed_ms <= MAX_PAUSE_MS
 
 
@@ -43,17 +46,17 @@ def _probe_errors(links: Iterable[LinkRow]) -> list[float]:
 
 
 class _Broken:
-    """Adds up what was asked and what failed, for as long as it was broken."""
+    """Counter of total and failed requests during the periods in which requests fail."""
 
     def __init__(self) -> None:
         self.is_measured = False
         self.asked = self.failed = 0.0
         self.now = 0.0
-        """Share that fails, or failed last."""
+        """The current failure rate, or the last one if the failures have stopped."""
         self.last_ms = 0
-        """When it was broken last; 0 for never."""
+        """Time of the last failure, or 0 if there was none."""
         self.good_ms = 0
-        """For how long requests were measured to succeed since then."""
+        """How long requests have been measured to succeed since the last failure."""
         self._paused = (0.0, 0.0)
         self._newest = (0.0, 0.0)
 
@@ -74,16 +77,16 @@ class _Broken:
 
     @property
     def share(self) -> float:
-        """Of what was asked while it was broken."""
+        """The fraction of requests that failed during the outage."""
         return self.failed / self.asked if self.asked else 0.0
 
 
 class _Unserved:
-    """For how long nobody was served who asked the promised page: from the first bad answer to the next good one."""
+    """Total downtime seen by the probe. Each outage lasts from a failure to the next success."""
 
     def __init__(self) -> None:
         self.since_ms = 0
-        """Of the first time."""
+        """Start time of the first outage."""
         self._bad_ms = self._before_ms = 0
 
     def add(self, pages: Iterable[LinkRow]) -> None:
@@ -101,21 +104,21 @@ class _Unserved:
 
 
 class Feeling:
-    """Counts while an incident lasts."""
+    """Running measurement of the user impact of one open incident."""
 
     def __init__(self, *, is_whole: bool = True) -> None:
-        """Begin with nothing; ``is_whole`` says that nothing was missed before."""
+        """Start at zero. ``is_whole`` is false if the start of the incident was missed."""
         self._is_whole = is_whole
         self._at_ms = 0
         self._promise = _Broken()
-        """Weighed by time: somebody asks all the time."""
+        """Probe results, weighted by time because the probe runs continuously."""
         self._requests = _Broken()
         self._unserved = _Unserved()
 
     def see(self, state: ScreenState) -> None:
-        """Take in how things were since the last picture."""
+        """Add the requests and failures since the previous state snapshot."""
         passed_ms = state.at_ms - self._at_ms if self._at_ms else 0
-        self._at_ms = state.at_ms  # Also where the clock was put back.
+        self._at_ms = state.at_ms  # Also when the clock was set back.
         if is_discontinuous(passed_ms):
             self._unserved = _Unserved()
             self._is_whole &= passed_ms < 0  # A step back loses no requests; a pause does.
@@ -134,7 +137,7 @@ class Feeling:
             self._requests.add(state.at_ms, passed_ms, asked, failed)
 
     def felt(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> Felt:
-        """What came of it for those who use ``subject``: all in all, or while it lasts what fails now."""
+        """Return the impact on users of ``subject``: the total if ``is_over``, else the current rate."""
         is_promised = self._promise.is_measured
         best = self._promise if is_promised else self._requests
         is_well = best.last_ms and best.good_ms >= CALM_MS
@@ -150,7 +153,7 @@ class Feeling:
 
 
 def failing_now(state: ScreenState) -> int | None:
-    """Per mille of their requests that fail users at the moment; None where nobody measures it."""
+    """Return the current share of failed user requests in per mille, or None if not measured."""
     if state.slo is not None and state.slo.history:
         return round(1_000 * (1 - state.slo.success))
     links = state.links.values()
@@ -162,23 +165,23 @@ def failing_now(state: ScreenState) -> int | None:
 
 
 class Feelings:
-    """Counts for each open incident, and remembers the newest that ended: as they were told."""
+    """Tracker of the user impact of each open incident and of recently closed ones."""
 
     def __init__(self, over: Mapping[str, Felt] | None = None) -> None:
-        """Begin with what an earlier engine has counted of incidents that are over."""
+        """Start with ``over``, the impact of closed incidents that a previous engine process measured."""
         self._by_incident: dict[str, Feeling] = {}
         self._recent: deque[ScreenState] = deque(maxlen=MOST_RECENT)
         self.over: dict[str, Felt] = dict(over or {})
-        """What users felt of each that ended, counted once and for all."""
+        """The final user impact of each closed incident. It is computed only once."""
         self.told: dict[str, Account] = {}
-        """Each as it was told last while it was open: with names and lines that the log does not have."""
+        """The last summary of each incident while it was open, with alert names and log lines that are not in the ledger."""
         self.commits: tuple[Commits, ...] = ()
-        """Between releases that these name."""
+        """The commits between the releases that the summaries in ``told`` mention."""
         self.failing: int | None = None
-        """Per mille of their requests that fail users now; None where nobody measures it."""
+        """The current share of failed user requests in per mille, or None if not measured."""
 
     def see(self, state: ScreenState, open_ones: Iterable[str]) -> None:
-        """Take in how things are while ``open_ones`` last."""
+        """Update the impact of the incidents in ``open_ones`` from a state snapshot."""
         self.failing = failing_now(state)
         last_ms = self._recent[-1].at_ms if self._recent else 0
         if last_ms and is_discontinuous(state.at_ms - last_ms):
@@ -195,8 +198,9 @@ class Feelings:
             del self.over[key]
 
     def _begun(self, now_ms: int) -> Feeling:
-        """With what users felt shortly before anybody noticed."""
-        # An engine that began in the middle of it cannot say how many requests failed in all.
+        """Create an impact meter that includes the snapshots from just before detection."""
+        # An engine that started during the incident cannot know the total number of failed
+        # requests.
         feeling = Feeling(is_whole=bool(self._recent))
         for state in self._recent:
             if 0 < now_ms - state.at_ms < CALM_MS:
@@ -204,14 +208,15 @@ class Feelings:
         return feeling
 
     def of(self, incident: str, subject: str) -> Felt:
-        """What users of ``subject`` feel of it while it lasts, as far as that is counted."""
+        """Return the impact of an open incident on users of ``subject``, as measured so far."""
         feeling = self._by_incident.get(incident)
         return feeling.felt(subject, is_over=False) if feeling is not None else Felt(subject)
 
     def end(self, incident: str, subject: str, *, is_shared: bool) -> Felt:
-        """What they felt of it in all, as it was when this was asked first.
+        """Return the total user impact of a closed incident. The first call fixes the result.
 
-        Nothing where nobody has counted, or where others may be the reason since the trouble ``is_shared``.
+        The result is empty if nothing was measured, or if ``is_shared`` is set because another
+        incident may have caused the failures.
         """
         feeling = self._by_incident.get(incident)
         if incident not in self.over and feeling is not None:
@@ -222,7 +227,7 @@ class Feelings:
 
     @property
     def beside(self) -> dict[str, Beside]:
-        """By incident, what the log does not have of it."""
+        """The details that are not in the ledger, by incident key."""
         return {
             key: Beside(
                 it.alerts,

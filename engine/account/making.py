@@ -1,4 +1,4 @@
-"""The account of an incident, out of the log and of what the engine saw (pure)."""
+"""Construction of an incident summary from the ledger and the engine's observations. No I/O."""
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -29,34 +29,37 @@ from engine.vocabulary import (
 )
 
 SURE_PERMILLE = 800
-"""From here on a suspicion is told as a fact."""
+"""Probability, in per mille, from which a suspected cause is reported as a fact."""
 HELD_PERMILLE = 500
-"""The same for what was the cause here before, and was mended as such."""
+"""Lower probability threshold for reporting a cause as a fact if it occurred before and a fix for it worked."""
 MOST_SUSPECTS = 3
 
 Reads = Callable[[Evidence], str | None]
-"""What a quoted line tells, as an id in ``engine.telemetry.known_causes``; None where nobody may believe it."""
+"""Function that maps a quoted log line to a cause id in ``engine.telemetry.known_causes``, or to None if the line is not trusted."""
 
 
 class Seen(msgspec.Struct, frozen=True):
-    """What the incident's own state does not say."""
+    """Inputs to an incident summary that are not part of the incident's own state."""
 
     since_ms: int = 0
-    """Since when it hurt, as far as anybody knows."""
+    """Earliest known start of the impact."""
     ended_ms: int = 0
     felt: Felt = Felt()
     signs: Sequence[Anomaly] | None = None
-    """What agents saw, where not all of it is to be told."""
+    """The anomalies to report, or None to report all anomalies of the incident."""
     alerts: tuple[Alert, ...] = ()
     said: tuple[Said, ...] = ()
     called: tuple[Called, ...] = ()
     commits: tuple[Commits, ...] = ()
-    """Between releases, those of other incidents too."""
+    """The commits between releases, including releases of other incidents."""
     approved_by: str = ""
     taken_over_by: str = ""
     was_handed_over: bool = False
     noticed_ms: int = 0
-    """When agents said so first; 0 where that is ``since_ms``. What was altered until then is no answer to it."""
+    """Time when the agents first reported the incident, or 0 if that is ``since_ms``.
+
+    Earlier changes do not count as responses to it.
+    """
     frozen_ms: int = 0
     thawed_by: str = ""
 
@@ -65,12 +68,15 @@ NOTHING_MORE = Seen()
 
 
 def as_quoted(evidence: Evidence) -> str:
-    """Believe each line that an agent quotes, and read what is left of it: less than the line itself told."""
+    """Return the cause id for a log template that an agent quoted, trusting every quote.
+
+    A template has less information than the original log line.
+    """
     return "" if evidence.signal.kind is SignalKind.EVENTS else _cause_in(evidence.template)
 
 
 def as_heard(beside: Beside) -> Reads:
-    """Read each line as the engine did when it was whole."""
+    """Return a classifier that prefers the causes the engine found in the original log lines."""
     heard = dict(beside.lines)
     return lambda it: heard.get(it.template) or as_quoted(it)
 
@@ -81,9 +87,9 @@ def account_of(
     seen: Seen = NOTHING_MORE,
     reads: Reads = as_quoted,
 ) -> Account:
-    """All that is known of ``incident``; of what speaks for a suspicion only what ``reads`` accepts.
+    """Build the summary of ``incident``, using only the evidence that ``reads`` accepts.
 
-    Without the ``council`` nobody knows what others did meanwhile.
+    Without ``council``, the summary omits the actions of people, deployments and orchestrators.
     """
     is_over = incident.status.is_closed
     signs = incident.anomalies if seen.signs is None else seen.signs
@@ -122,21 +128,21 @@ def account_of(
 
 
 def is_held_by_freeze(incident: Incident, council: Council) -> bool:
-    """Whether a freeze is in the way: the incident is the swarm's to mend, and not yet repaired."""
+    """Check whether a freeze blocks a fix that the swarm would otherwise apply."""
     live = incident.attempt.live
     only_observes = live is not None and council.mode(live.plan) is Policy.OBSERVE
     return is_stopped_by_freeze(incident, council) and not only_observes
 
 
 def is_stopped_by_freeze(incident: Incident, council: Council) -> bool:
-    """Whether it gets no further than a plan until the thaw, whatever anybody says to that."""
+    """Check whether a freeze stops the incident at the planning stage, even if a plan is approved."""
     status = incident.status
     is_ours = status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
     return council.frozen and is_ours
 
 
 def said_in(timeline: Iterable[TimelineEntry]) -> tuple[Said, ...]:
-    """What people wrote, each with his name."""
+    """Return the notes that people wrote in the timeline, each with its author's name."""
     return tuple(
         Said(it.text if it.kind == "remarked" else f"{it.who}: {it.text}", it.at_ms)
         for it in timeline
@@ -145,20 +151,21 @@ def said_in(timeline: Iterable[TimelineEntry]) -> tuple[Said, ...]:
 
 
 def taken_over_in(timeline: Iterable[TimelineEntry]) -> str:
-    """Who took the incident out of the swarm's hands; empty for nobody."""
+    """Return the person who took the incident over from the swarm, or an empty string."""
     return next((it.who for it in timeline if it.kind == "taken-over"), "")
 
 
 def approved_in(timeline: Iterable[TimelineEntry]) -> str:
-    """Who approved a plan last; empty for nobody."""
+    """Return the person who last approved a plan, or an empty string."""
     return next((it.who for it in reversed(tuple(timeline)) if it.kind == "approved"), "")
 
 
 def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
-    """Who ended a freeze before the swarm last acted; empty for nobody.
+    """Return the person who lifted a freeze before the swarm's last action, or an empty string.
 
-    A thaw may be given where nothing is frozen. Of a freeze that is older than the incident, only the
-    decision tells that comes in the very entry of the thaw.
+    An unfreeze command is also accepted when nothing is frozen. A freeze that began before the
+    incident is not in its timeline, so it is inferred from a decision in the same ledger entry as
+    the unfreeze.
     """
     found = newest = ""
     is_frozen, thaw = False, None
@@ -175,12 +182,12 @@ def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
 
 
 def was_handed_over_in(timeline: Iterable[TimelineEntry]) -> bool:
-    """Whether the swarm gave the incident to people."""
+    """Check whether the swarm escalated the incident to people."""
     return any(it.kind == "handed over" for it in timeline)
 
 
 def _approver(incident: Incident, seen: Seen) -> str:
-    """Who allowed what the swarm then did; empty where nobody had to."""
+    """Return the person who approved the swarm's action, or "" if no approval was needed."""
     decided = [it.live for it in incident.attempts if it.body is not None]
     is_approved = any(it is not None and it.approval is not None for it in decided)
     return (seen.approved_by or "an operator") if is_approved else ""
@@ -195,13 +202,13 @@ def _people(incident: Incident, seen: Seen) -> tuple[str, ...]:
     return tuple(dict.fromkeys(filter(None, found)))
 
 
-# --- why ------------------------------------------------------------------------------------------
+# --- root cause -----------------------------------------------------------------------------------
 
 
 def suspects_of(
     incident: Incident, council: Council | None, reads: Reads = as_quoted
 ) -> Iterator[Cause]:
-    """Whom the newest diagnosis suspects, as far as it names services of the fleet."""
+    """Yield the top suspects of the latest diagnosis that are services of the fleet."""
     diagnosis = incident.told_diagnosis
     for it in diagnosis.hypotheses[:MOST_SUSPECTS] if diagnosis is not None else ():
         if council is None or council.manifest.spec(it.service) is not None:
@@ -209,13 +216,13 @@ def suspects_of(
 
 
 def cause_of(it: Hypothesis, council: Council | None, reads: Reads = as_quoted) -> Cause:
-    """A suspicion, with what speaks for it in words of others."""
+    """Convert a hypothesis to a suspected cause with its supporting log line, check and finding."""
     quoted = [one for one in it.evidence if one.template and not incident_in(one)]
     check = next((one.template for one in quoted if reason_in(one.template)), "")
     quoted = [one for one in quoted if not reason_in(one.template)]
     believed = [(one, said) for one in quoted if (said := reads(one)) is not None]
     lines = [(one.template, s) for one, s in believed if one.signal.kind is not SignalKind.EVENTS]
-    # The first that says what is wrong, else the first.
+    # Prefer the first line with a known cause; otherwise use the first line.
     line, told = next((it for it in lines if it[1]), lines[0] if lines else ("", ""))
     complaints = (one.template for one, _ in believed if one.signal.kind is SignalKind.EVENTS)
     return Cause(
@@ -243,20 +250,20 @@ def _is_sure(it: Hypothesis, council: Council | None) -> bool:
 
 
 def _is_in_doubt(it: Cause, in_vain: Collection[str]) -> bool:
-    """Whether a repair at the suspect did not help, and only its callers' trouble speaks against it."""
+    """Check whether fixing the suspect failed and the only evidence is its callers' failures."""
     is_told = bool(it.told or it.complaint) or it.kind is FaultKind.CRASH
     return it.service in in_vain and not is_told
 
 
 _cause_in = lru_cache(maxsize=1_024)(cause_in)
-"""Screens and messages ask again and again about the same lines."""
+"""Cached, because screens and notifications classify the same lines repeatedly."""
 _DATABASE = re.compile(
     r"\b(?:for|could not find) (?:user|role)\b|username-password|ora-\d|noauth", re.IGNORECASE
 )
 
 
 def is_about_database(cause: Cause) -> bool:
-    """Whether a refused login is one to a database, by its own words."""
+    """Check whether the cause is a refused database login, judging by its log line."""
     is_login = cause.told == "credential-refused" or (
         not cause.told and cause.kind is FaultKind.REFUSED
     )

@@ -1,4 +1,4 @@
-"""What is known of one incident, as values. Times are Unix milliseconds, 0 where nobody knows."""
+"""Data types of an incident summary. Times are Unix milliseconds, or 0 if unknown."""
 
 import msgspec
 
@@ -6,126 +6,126 @@ from engine.vocabulary import Doer, FaultKind
 
 
 class Part(msgspec.Struct, frozen=True):
-    """A plain part."""
+    """Base class of the immutable structs that make up an incident summary."""
 
 
 class Felt(Part, frozen=True):
-    """What users felt."""
+    """The impact of an incident on users."""
 
     subject: str = ""
-    """What is promised to them and was broken; empty where nothing was, or nobody knows."""
+    """Name of the user-facing function that failed. Empty if none failed or it is unknown."""
     permille: int = 0
-    """Share of requests that fail now, or that failed while it was broken."""
+    """Share of requests, in per mille, that fail now or that failed during the outage."""
     failed: int = 0
-    """Requests of users that failed, about."""
+    """Approximate number of failed user requests."""
     asked: int = 0
-    """Of so many; 0 where nobody counted as ``permille`` was measured."""
+    """Total number of user requests, or 0 if ``permille`` was not measured by counting requests."""
     lasted_ms: int = 0
     is_kept: bool = False
-    """Whether the promise was kept all the time, as whoever measured it knows."""
+    """Whether measurements show that users were unaffected for the whole incident."""
     well_since_ms: int = 0
-    """Since when users are served again; 0 while they are not."""
+    """Time since which user requests succeed again, or 0 if they still fail."""
     since_ms: int = 0
-    """When they got the first bad answer, where somebody asks as one of them."""
+    """Time of the first failed probe, if a probe is configured."""
     evidence: str = ""
-    """With ``is_kept``, the measurements that show it: ``3 probes succeeded``."""
+    """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
 
 
 class Cause(Part, frozen=True):
-    """What is suspected, and why."""
+    """A suspected root cause and its evidence."""
 
     service: str
     kind: FaultKind
     permille: int = 0
     is_sure: bool = False
-    """Whether it may be told as a fact."""
+    """Whether the cause is certain enough to be reported as a fact."""
     told: str = ""
-    """What a log line says is wrong: an id in ``engine.telemetry.known_causes``."""
+    """The cause that a log line indicates, as an id in ``engine.telemetry.known_causes``."""
     line: str = ""
-    """That line, or another that speaks for it, with placeholders for what varies."""
+    """The log line that indicates or supports the cause, with placeholders for variable parts."""
     complaint: str = ""
-    """What its orchestrator names as being at fault."""
+    """The problem that the service's orchestrator reports."""
     check: str = ""
-    """Which of its checks fails, and why: ``health check: HTTP status 503``."""
+    """The failing check and its reason, such as ``health check: HTTP status 503``."""
 
 
 class Alert(Part, frozen=True):
-    """Another system's alert that told of it."""
+    """An alert from another monitoring system that relates to the incident."""
 
     name: str
-    """As whoever wrote its rule calls it."""
+    """The name of the alerting rule."""
     service: str
 
 
 class Commits(Part, frozen=True):
-    """By which commits two releases differ."""
+    """The commits by which two releases of a service differ."""
 
     service: str
     old: str
     new: str
     count: int = 0
     newest: tuple[str, ...] = ()
-    """Each with its first line, which is text of others."""
+    """The newest commits, each with its subject line (untrusted text)."""
     is_back: bool = False
-    """Whether the old release had them, and the new one has not."""
+    """Whether the new release removes these commits, as in a rollback."""
     why_not: str = ""
-    """Why nobody knows."""
+    """The reason why the commits could not be determined."""
 
 
 class Beside(Part, frozen=True):
-    """What the engine heard of an incident and the log does not have."""
+    """Details of an incident that the engine received but that are not in the ledger."""
 
     alerts: tuple[Alert, ...] = ()
     lines: tuple[tuple[str, str], ...] = ()
-    """Log lines without what varies in them, and what each said is wrong: an id in ``known_causes``."""
+    """Pairs of a log template and the cause it indicates, as an id in ``known_causes``."""
     commits: tuple[Commits, ...] = ()
     felt: Felt | None = None
-    """What users felt of it in all; None while it is open, or where no engine has counted."""
+    """The total user impact. None while the incident is open, or if no engine measured it."""
 
 
 class Deed(Part, frozen=True):
-    """Something that was done about it."""
+    """An action taken during an incident."""
 
     by: Doer
     service: str
     text: str
-    """In words that come after its doer: ``restarted payments``."""
+    """Description that follows the actor's name, such as ``restarted payments``."""
     at_ms: int = 0
     helped: bool | None = None
-    """None where nobody can tell, or not yet."""
+    """Whether the action helped, or None if that is not known."""
     why: str = ""
-    """How one knows."""
+    """The reason for the value of ``helped``."""
     attempt: int = 0
-    """In which the swarm did it."""
+    """Number of the remediation attempt in which the swarm took the action."""
 
 
 class Change(Part, frozen=True):
-    """What was altered shortly before it began."""
+    """A change made to a service shortly before the incident began."""
 
     service: str
     text: str
     at_ms: int
     is_release: bool = False
     old: str = ""
-    """What it was before, where there is a value."""
+    """The value before the change, if there is one."""
     new: str = ""
     commits: Commits | None = None
-    """Where the settings name a repository."""
+    """The commits in the release, if the settings name a git repository."""
 
 
 class Said(Part, frozen=True):
-    """What a person wrote about it."""
+    """A note that a person wrote about the incident."""
 
     text: str
     at_ms: int = 0
 
 
 CALLED = "called"
-"""As which kind of ``Told`` the log has that somebody was called."""
+"""The ``kind`` of a ``Told`` ledger operation that records that a person was paged."""
 
 
 class Called(Part, frozen=True):
-    """Who was called, or answered."""
+    """A record that a person was paged or acknowledged a page."""
 
     at_ms: int
     way: str
@@ -134,43 +134,43 @@ class Called(Part, frozen=True):
 
 
 class Account(Part, frozen=True):
-    """One incident."""
+    """Everything known about one incident: impact, suspected causes, actions and status."""
 
     incident: str
     status: str
     subject: str
-    """Where it was seen first."""
+    """The service at which the incident was first detected."""
     is_over: bool = False
     since_ms: int = 0
     ended_ms: int = 0
     felt: Felt = Felt()
     signs: tuple[str, ...] = ()
-    """What the agents saw, the surest first."""
+    """Descriptions of the anomalies that the agents detected, most certain first."""
     alerts: tuple[Alert, ...] = ()
     suspects: tuple[Cause, ...] = ()
-    """The likeliest first."""
+    """The suspected causes, most likely first."""
     changes: tuple[Change, ...] = ()
     called: tuple[Called, ...] = ()
     deeds: tuple[Deed, ...] = ()
     said: tuple[Said, ...] = ()
     approved_by: str = ""
     looked_after_by: tuple[str, ...] = ()
-    """People who had it in hand, whatever they did."""
+    """The people who acknowledged or took over the incident, whether or not they acted."""
     ended_as: str = ""
-    """How people ended it, where they did."""
+    """The resolution that a person gave when closing the incident manually, if any."""
     was_handed_over: bool = False
-    """Whether the swarm once gave it to people."""
+    """Whether the swarm escalated the incident at any time."""
     has_calls: bool = True
-    """Whether the log would tell who was called: operators have let the teller write there."""
+    """Whether pages are recorded in the ledger, which requires operators to authorize the notifier."""
     is_frozen: bool = False
-    """Whether a freeze keeps the swarm from repairing it now."""
+    """Whether a freeze currently prevents the swarm from fixing the incident."""
     frozen_ms: int = 0
-    """For how long one did."""
+    """How long a freeze delayed the fix."""
     thawed_by: str = ""
-    """Who ended that."""
+    """The person who lifted the freeze."""
 
     @property
     def cause(self) -> Cause | None:
-        """Why it happened; None while nobody is sure."""
+        """The root cause, or None if no suspect is certain enough."""
         best = self.suspects[0] if self.suspects else None
         return best if best is not None and best.is_sure else None

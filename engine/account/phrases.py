@@ -1,4 +1,8 @@
-"""Phrases in two tenses: ``payments [does|did] not answer`` is told while it is so and afterwards (pure)."""
+"""Phrase templates for incidents, in present and past tense. No I/O.
+
+In ``payments [does|did] not answer``, the first form is used while the incident is open and the
+second afterwards.
+"""
 
 import re
 from collections.abc import Sequence
@@ -67,11 +71,11 @@ TOLD = {
     "connections-used-up": "all connections that {} may have [are|were] in use",
     "dependency-fails": "a service that {} calls [answers|answered] with errors",
 }
-"""By what a log line says is wrong; more exact than the kind of fault."""
+"""Phrases by the cause id of a log line. They are more specific than those for the fault kind."""
 NO_LOGIN = "{} [cannot|could not] log in to its database"
 
 UNNAMED_ALERT = "an alert about "
-"""Begins what is told of an alert whose own name nobody kept."""
+"""Prefix of the description of an alert whose name was not stored."""
 
 ALTERED = {
     Alteration.STOPPED: "stopped {}",
@@ -80,28 +84,31 @@ ALTERED = {
     Alteration.SCALED: "changed the number of runs of {}",
     Alteration.CONFIGURED: "changed the settings of {}",
 }
-"""What somebody does to a service; all else that becomes of its runs is nobody's deed."""
+"""Phrases for deliberate changes to a service.
+
+Other lifecycle events are not attributed to an actor.
+"""
 
 
 def in_tense(phrase: str, *, over: bool) -> str:
-    """``phrase`` as it is told while it is so, or when it is over."""
+    """Return ``phrase`` in the past tense if ``over`` is set, otherwise in the present tense."""
     return _EITHER.sub(lambda found: found[2 if over else 1], phrase)
 
 
 def listed(words: Sequence[str]) -> str:
-    """``a``, ``a and b``, ``a, b and c``."""
+    """Join words as an English list: ``a``, ``a and b``, ``a, b and c``."""
     return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
 
 
 def deed(action: Repair, *, over: bool = True) -> str:
-    """``restart payments``, or ``restarted payments`` once that is done."""
+    """Describe a remediation: ``restart payments``, or ``restarted payments`` if ``over``."""
     phrase, *names = _deed(action)
-    # Releases and settings are others' words, and may have brackets of their own.
+    # Insert the names last: release names and setting values may contain brackets.
     return in_tense(phrase, over=over).format(*names)
 
 
 def _deed(action: Repair) -> tuple[str, ...]:
-    """A phrase, and what stands in it."""
+    """Return the phrase template for ``action``, followed by the values for its placeholders."""
     match action:
         case RestartService(service):
             return "[restart|restarted] {}", service
@@ -129,7 +136,7 @@ def _deed(action: Repair) -> tuple[str, ...]:
 
 
 def sign(anomaly: Anomaly, *, over: bool = True) -> str:
-    """What an agent saw, for somebody who does not know our signals."""
+    """Describe an anomaly in plain words, for a reader who does not know the signal names."""
     return in_tense(_sign(anomaly), over=over)
 
 
@@ -149,7 +156,7 @@ def _sign(anomaly: Anomaly) -> str:
         case SignalKind.ALERT:
             return f"{UNNAMED_ALERT}{signal.service} [fires|fired]"
         case _ if not seen and not usual:
-            return f"{where} {signal.kind} [is|was] not as usual"  # No share says how far.
+            return f"{where} {signal.kind} [is|was] not as usual"  # There are no values to report.
         case SignalKind.ERRORS:
             return (
                 f"{seen / 10:.0f} % of requests {asked} [fail|failed] (usually {usual / 10:.0f} %)"

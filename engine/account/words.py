@@ -1,4 +1,4 @@
-"""An account in words: the one place that says what broke, what was done and how it ended (pure)."""
+"""Text for an incident summary: what failed, what was done and how it ended. No I/O."""
 
 import re
 from collections import Counter
@@ -19,7 +19,7 @@ _MEASURED = re.compile(r"^\d+ % of (?=requests )")
 _BY_KIND = frozenset(
     {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
 )
-"""Kinds that say more than what a log line of theirs tells."""
+"""Fault kinds that are more informative than the cause found in a log line."""
 _OPEN = {
     IncidentStatus.CLAIMED: "Only one agent has seen it so far.",
     IncidentStatus.HANDED_OVER: "The swarm has no repair left to try and handed it to people; it is still open.",
@@ -32,20 +32,20 @@ _UNTOUCHED = "The swarm has repaired nothing and handed it to people; it is stil
 
 
 def sentence(text: str) -> str:
-    """``text`` with a capital at its beginning."""
+    """Return ``text`` with its first letter in upper case."""
     return text[:1].upper() + text[1:]
 
 
-# --- what is wrong --------------------------------------------------------------------------------
+# --- the problem ----------------------------------------------------------------------------------
 
 
 def told_by(cause: Cause) -> str:
-    """What its log line says is wrong, where that says more than the kind of fault."""
+    """Return the cause id from the log line, or "" if the fault kind is more informative."""
     return "" if cause.kind in _BY_KIND else cause.told
 
 
 def broke(cause: Cause, *, over: bool) -> str:
-    """``payments cannot log in to its database``."""
+    """Describe a cause, such as ``payments cannot log in to its database``."""
     phrase = TOLD.get(told_by(cause), BROKE[cause.kind])
     if is_about_database(cause):
         phrase = NO_LOGIN
@@ -54,7 +54,7 @@ def broke(cause: Cause, *, over: bool) -> str:
 
 
 def what(account: Account) -> str:
-    """What is wrong: its cause where that is known, else what was seen."""
+    """Describe the problem: the root cause if it is known, otherwise the symptom."""
     over = account.is_over
     if account.cause is not None:
         return broke(account.cause, over=over)
@@ -66,16 +66,16 @@ def what(account: Account) -> str:
 
 
 def alerted(alerts: Sequence[Alert], *, over: bool) -> str:
-    """``the alert “HighErrorRate” about payments fires``."""
+    """Describe external alerts, such as ``the alert “HighErrorRate” about payments fires``."""
     first, *more = alerts
     others = f" and {len(more)} more" if more else ""
     fires = in_tense(f"[{'fire' if more else 'fires'}|fired]", over=over)
-    # A name may have brackets of its own.
+    # The alert name may contain brackets, so it must not go through ``in_tense``.
     return f"the alert “{first.name}” about {first.service}{others} {fires}"
 
 
 def share(permille: int) -> str:
-    """``4 in 10``, of those who asked."""
+    """Format the share of affected users, such as ``4 in 10``."""
     if permille >= 950:
         return "nearly everybody"
     if permille < 10:
@@ -84,18 +84,18 @@ def share(permille: int) -> str:
 
 
 def promised(subject: str) -> str:
-    """What is promised to users: its name, or all that they ask where it has none of its own."""
+    """Return the display name of the SLO's subject, or "requests" if it has no name."""
     return "requests" if subject == OUTSIDE else subject
 
 
 def fails(subject: str, *, over: bool) -> str:
-    """``checkout fails``, ``requests fail``."""
+    """Return a phrase such as ``checkout fails`` or ``requests fail``."""
     verb = "fail" if subject == OUTSIDE else "fails"
     return f"{promised(subject)} {'failed' if over else verb}"
 
 
 def effect(account: Account) -> str:
-    """``checkout fails for 4 in 10``; empty where users feel nothing, or nobody knows."""
+    """Describe the user impact, such as ``checkout fails for 4 in 10``; "" if none is known."""
     felt = account.felt
     if not felt.subject or felt.is_kept:
         return ""
@@ -108,29 +108,35 @@ def effect(account: Account) -> str:
 
 
 def unmeasured(seen: str) -> str:
-    """A sign without its number: ``requests from customers to gateway fail``."""
+    """Remove the percentages from the description of an anomaly.
+
+    The result reads like ``requests from customers to gateway fail``.
+    """
     return _MEASURED.sub("", seen.partition(" (usually ")[0])
 
 
 def headline(account: Account) -> str:
-    """``Checkout fails for 4 in 10: payments cannot log in to its database``."""
+    """Return the incident's headline: the user impact, then the problem.
+
+    Example: ``Checkout fails for 4 in 10: payments cannot log in to its database``.
+    """
     return sentence(": ".join(filter(None, (effect(account), what(account)))))
 
 
 def summary(account: Account, noticed: str = "") -> str:
-    """All of it in a few sentences, for whoever reads no further."""
+    """Summarize the whole incident in a few sentences: headline, response and outcome."""
     felt = account.felt
     kept = f"; {no_impact(felt)}" if felt.is_kept else ""
     return f"{headline(account)}{kept}. {story(account, noticed)}"
 
 
 def no_impact(felt: Felt) -> str:
-    """Return ``no user impact was measured: 3 probes succeeded``."""
+    """Return a phrase such as ``no user impact was measured: 3 probes succeeded``."""
     return ": ".join(filter(None, ("no user impact was measured", felt.evidence)))
 
 
 def lost(account: Account) -> str:
-    """What it cost those who use it, as far as that was counted; empty where nobody knows."""
+    """Describe the failed user requests or the downtime, or return "" if neither was measured."""
     felt = account.felt
     if felt.is_kept:
         return no_impact(felt)
@@ -146,15 +152,15 @@ def lost(account: Account) -> str:
 
 
 def suspicion(cause: Cause, *, over: bool) -> str:
-    """``payments crashed (41 %)``."""
+    """Describe a suspected cause with its probability, such as ``payments crashed (41 %)``."""
     return f"{broke(cause, over=over)} ({cause.permille / 10:.0f} %)"
 
 
-# --- what was done, and how it ended --------------------------------------------------------------
+# --- actions and outcome --------------------------------------------------------------------------
 
 
 def done(account: Account) -> str:
-    """All that was done, in order, each with its doer unless that was the swarm; empty for nothing."""
+    """List all actions taken, in order, naming the actor unless it was the swarm."""
     return listed(list(dict.fromkeys(_by(it) for it in account.deeds)))
 
 
@@ -163,9 +169,9 @@ def _by(it: Deed) -> str:
 
 
 def story(account: Account, noticed: str = "") -> str:
-    """What was done about it and how it ended, in a few sentences.
+    """Describe the response to the incident and its outcome in a few sentences.
 
-    ``noticed`` says after what time the swarm noticed it.
+    ``noticed`` is the formatted time that the swarm took to detect the incident.
     """
     if account.status == IncidentStatus.UNFOUNDED:
         return "Only one agent saw it, so it was dropped."
@@ -202,14 +208,15 @@ def story(account: Account, noticed: str = "") -> str:
             found.append(
                 _end(account, is_somebodys=bool(others or said or people), was_tried=bool(own))
             )
-        # Only then: a number that rises all the time would change messages all the time.
+        # Report the count only after the incident, because a rising count would keep changing the
+        # notifications.
         if account.felt.failed and not account.felt.is_kept:
             found.append(f"{sentence(lost(account))}.")
     return " ".join(found)
 
 
 def _how(account: Account, *, is_alone: bool) -> str:
-    """Whose word a repair needed."""
+    """Return a phrase that names who approved or unblocked the fix, or "by itself"."""
     if account.approved_by:
         return f"once {account.approved_by} had approved"
     if account.thawed_by:
@@ -218,7 +225,7 @@ def _how(account: Account, *, is_alone: bool) -> str:
 
 
 def _standing(account: Account, *, was_tried: bool) -> str:
-    """Whose turn it is in an open incident."""
+    """Return a sentence about the status of an open incident and who must act next."""
     status = IncidentStatus(account.status)
     if account.is_frozen:
         return _FROZEN
@@ -228,7 +235,7 @@ def _standing(account: Account, *, was_tried: bool) -> str:
 
 
 def about(count: int) -> str:
-    """A count that was reckoned, with no more digits than it deserves."""
+    """Format an estimated count, rounded to two significant digits."""
     unit = 10 ** max(0, len(str(count)) - 2)
     return f"{round(count / unit) * unit:,}"
 
@@ -248,7 +255,10 @@ def _end(account: Account, *, is_somebodys: bool, was_tried: bool) -> str:
 
 
 def left_to_do(account: Account) -> str:
-    """What people have to do though it is over, unless somebody has; empty where nothing is known to be."""
+    """Return the manual fix that may still be needed after the incident has ended.
+
+    The result is empty if an action helped, a person closed the incident, or no fix is known.
+    """
     cause = account.cause
     if (
         not account.is_over
@@ -262,7 +272,7 @@ def left_to_do(account: Account) -> str:
 
 
 def by_people(account: Account) -> list[str]:
-    """What people, deployments and orchestrators did, and what people wrote, a sentence each."""
+    """Return one sentence for each action not taken by the swarm and for each recent note."""
     others = [it for it in account.deeds if it.by is not Doer.SWARM]
     return [
         *(sentence(_by(it)) for it in others),
@@ -271,7 +281,11 @@ def by_people(account: Account) -> list[str]:
 
 
 def changed(it: Change, most: int = MOST_SAID) -> str:
-    """``a deployment brought another release of payments (1 → 2) with 3 commits: “4f3efd4 Use less memory” …``."""
+    """Describe a change, quoting at most ``most`` of its commits.
+
+    Example: ``a deployment brought another release of payments (1 → 2) with 3 commits: “4f3efd4 Use
+    less memory” …``.
+    """
     between = it.commits
     if between is None:
         return it.text
@@ -287,13 +301,16 @@ def changed(it: Change, most: int = MOST_SAID) -> str:
 
 
 def called(it: Called) -> str:
-    """``called by pagerduty``, ``called ana by command``, ``ana answered by slack``."""
+    """Describe a page or its acknowledgement.
+
+    Examples: ``called by pagerduty``, ``called ana by command``, ``ana answered by slack``.
+    """
     way = f" by {it.way}" if it.way else ""
     return f"{it.person} answered{way}" if it.answered else f"called {it.person}".rstrip() + way
 
 
 def counted(deeds: Iterable[str]) -> list[str]:
-    """Each once, with how often it was done."""
+    """Deduplicate action descriptions and append "twice" or "N times" to repeated ones."""
     times = {1: "", 2: " twice"}
     return [f"{it}{times.get(n, f' {n} times')}" for it, n in Counter(deeds).items()]
 
@@ -303,7 +320,7 @@ def _texts(deeds: list[Deed]) -> str:
 
 
 def span(ms: int) -> str:
-    """``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
+    """Format a duration: ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
     seconds = max(0, ms) / 1_000
     if seconds < 9.95:
         return f"{seconds:.1f} s"

@@ -1,4 +1,5 @@
-"""Answers questions about the fleet out of its ledger, with evidence that one can open (``docs/models.md``).
+"""The ``ask`` command: answers questions about the fleet from the ledger, citing evidence.
 
-Words of ours come first and need nobody; where a language model is set up, ``engine.scribe`` has it write better ones.
+The built-in answer comes first and needs no LLM. If an LLM is configured, ``engine.scribe`` then
+has it write a better one. See ``docs/models.md``.
 """

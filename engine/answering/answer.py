@@ -1,4 +1,4 @@
-"""An answer as values: statements that each name the evidence they rest on (pure)."""
+"""Data types and terminal formatting of an answer whose statements cite evidence. No I/O."""
 
 import textwrap
 from collections.abc import Iterable, Iterator
@@ -9,15 +9,15 @@ from engine.postmortem.plain import plain
 
 
 class Statement(msgspec.Struct, frozen=True):
-    """Something that is said."""
+    """One statement of an answer, with the ids of its evidence."""
 
     text: str
     evidence: tuple[str, ...] = ()
-    """Ids that ``main.py ask ID`` opens."""
+    """Evidence ids, which the user can open with ``main.py ask ID``."""
 
 
 class Part(msgspec.Struct, frozen=True):
-    """What belongs together."""
+    """A group of related statements under a heading."""
 
     heading: str
     statements: tuple[Statement, ...]
@@ -27,17 +27,17 @@ class Answer(msgspec.Struct, frozen=True):
     """The answer to one question."""
 
     lead: tuple[Statement, ...]
-    """What somebody needs who reads no further."""
+    """The opening statements, which contain the essential answer."""
     parts: tuple[Part, ...] = ()
     written_by: str = ""
-    """The model and what it cost; empty for words of ours."""
+    """The LLM that wrote the answer and its cost. Empty for a built-in answer."""
     marks: tuple[str, ...] = ()
-    """What a reader must know before he believes it."""
+    """Warnings about the answer's reliability, shown above it."""
 
 
 def in_words(answer: Answer, width: int) -> str:
-    """``answer`` for a terminal, in lines of ``width``."""
-    # What was asked stands alone; what a model says of it belongs together.
+    """Format ``answer`` for a terminal, wrapped at ``width`` columns."""
+    # The direct answer gets its own paragraph; the LLM's sentences share the next one.
     alone = 1 if answer.parts or answer.written_by else 0
     leads = (answer.lead[:alone], answer.lead[alone:])
     blocks = [
@@ -56,7 +56,7 @@ def in_words(answer: Answer, width: int) -> str:
 
 
 def _all_said(statements: Iterable[Statement]) -> Iterator[str]:
-    """Each in words; what rests on the same as the one before does not say so again."""
+    """Format each statement, omitting evidence ids that repeat those of the previous one."""
     before: tuple[str, ...] = ()
     for it in statements:
         yield _said(it) if it.evidence != before else plain(it.text)

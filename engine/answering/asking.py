@@ -1,4 +1,4 @@
-"""Answers a question twice: at once in our own words, then in a language model's, where one writes."""
+"""Two-stage answering: the built-in answer immediately, then the LLM's if one is configured."""
 
 import asyncio
 from collections.abc import Callable, Generator
@@ -23,17 +23,17 @@ from engine.scribe.request_socket import have_written
 
 Tell = Callable[[str], None]
 Judge = Callable[[bool], None]
-"""Notes whether the last answer of a model helped its reader."""
+"""Callback that records whether the user found the last LLM answer helpful."""
 
 
 def scribe_of(folder: Path | None) -> Path | None:
-    """Where the scribe of the run in ``folder`` is asked; None where it has none."""
+    """Return the LLM worker's socket in the data directory ``folder``, or None if there is none."""
     path = RunPaths(folder).scribe_socket if folder is not None else None
     return path if path is not None and path.exists() else None
 
 
 def written_by_model(order: Order, scribe: Path, tell: Tell) -> Written | Unwritten:
-    """What the scribe at the socket ``scribe`` makes of ``order``."""
+    """Send ``order`` to the LLM worker at the socket ``scribe`` and return its result."""
     try:
         return asyncio.run(have_written(scribe, order, tell))
     except OSError:
@@ -41,12 +41,14 @@ def written_by_model(order: Order, scribe: Path, tell: Tell) -> Written | Unwrit
 
 
 def answers(place: Path, text: str, width: int) -> Generator[str, None, Judge | None]:
-    """The answer to ``text`` out of the run or the ledger at ``place``; each takes the last one's place.
+    """Yield successive answers to the question ``text``; each replaces the previous one.
 
-    The id of a piece of evidence opens that. Where a model wrote, what notes whether that helped comes last.
+    ``place`` is a data directory or a ledger file. If ``text`` is an evidence id, that evidence is
+    shown. If an LLM wrote the answer, the generator returns a callback that records whether it
+    helped.
 
     Raises:
-        Malformed: the ledger cannot be used, or has no such incident.
+        Malformed: The ledger is unusable or has no such incident.
     """
     named = parse(text)
     with closing(Library(ledger_at(place))) as library:

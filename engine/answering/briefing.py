@@ -1,7 +1,8 @@
-"""What a language model is told: typed values of the log in words of ours, and masked templates (pure).
+"""The evidence sent to an LLM: fixed phrases built from ledger values, and masked log templates.
 
-Nothing that a service, a person or an agent wrote gets in as text. Notes of people, reasons of agents and
-words of an orchestrator stay out; a release is named only if it looks like one.
+No free text from a service, a person or an agent is included. People's notes, agents' reasons and
+orchestrator messages are left out, and a release name is included only if it looks like one. No
+I/O.
 """
 
 import re
@@ -32,9 +33,12 @@ MOST_BEFORE = 5
 MOST_OF_A_TIME = 10
 MOST_ODD = 8
 TOLD_BY_OTHERS = frozenset({Task.EXPLAIN, Task.ANSWER, Task.POSTMORTEM})
-"""What is written with runbooks and foreign tools' answers beside the evidence."""
+"""LLM tasks that also receive runbooks and the results of external MCP tools."""
 _OUTCOMES = ("done, and it helped", "done, and it did not help", "done, made it worse, and undone")
-"""Of a repair, in words of ours; others may hold what an orchestrator wrote."""
+"""Built-in outcome texts that are safe to send to the LLM.
+
+Others may contain orchestrator output.
+"""
 _DEEDS = {
     "restarted": "it was restarted",
     "rolled": "it was rolled back",
@@ -43,7 +47,7 @@ _DEEDS = {
     "ended": "a session was ended",
     "emptied": "its cache was emptied",
 }
-"""By the word with which an earlier repair is told."""
+"""Fixed descriptions of past fixes, keyed by the verb in the stored description."""
 
 
 def order_of(
@@ -55,9 +59,10 @@ def order_of(
     ours: str = "",
     strong: bool = False,
 ) -> Order:
-    """What the scribe is asked for to answer ``known.question`` below ``ours``, our own first line.
+    """Build the LLM worker's request for answering ``known.question``.
 
-    What others wrote is kept apart from it.
+    ``ours`` is the built-in first line, which is shown above the LLM's text. External text, such as
+    runbooks, is kept separate from the evidence.
     """
     told = known.told
     suspect = told.cause.suspect if told is not None else None
@@ -94,7 +99,7 @@ def _pieces(known: Known, services: Collection[str]) -> Iterator[Piece]:
 
 
 def _mended(row: PastIncident) -> str:
-    """What was done, in words of ours: names of releases come from outside."""
+    """Describe a past incident's fix with fixed phrases, because release names are untrusted."""
     deeds = [
         words for verb, words in _DEEDS.items() if re.search(rf"(?:^|, | and ){verb} ", row.repair)
     ]
@@ -168,7 +173,7 @@ def _suspect(it: Suspect, services: Collection[str]) -> str:
 
 
 def _reason(text: str, services: Collection[str]) -> str:
-    """A reason whose template, which stands in quotes at its end, is masked."""
+    """Mask the quoted log template at the end of a reason."""
     words, quote, template = text.partition("“")
     return f"{words}“{masked(template, services)}”" if quote else words
 

@@ -1,4 +1,4 @@
-"""Which time a question names, in English and in German: a day, some days, or how long ago (pure)."""
+"""Parsing of the time range in an English or German question. No I/O."""
 
 import re
 from collections.abc import Callable
@@ -48,12 +48,12 @@ _WEEKDAYS = {
 _MONTH = "|".join(sorted(_MONTHS, key=len, reverse=True))
 _WEEKDAY = "|".join(sorted(_WEEKDAYS, key=len, reverse=True))
 _UNITS = {"m": 60, "h": 3_600, "s": 3_600, "d": 86_400, "t": 86_400, "w": 7 * 86_400}
-"""Seconds, by a unit's first letter: ``s`` is an hour in German."""
+"""Seconds per unit, keyed by the unit's first letter. ``s`` is the German "Stunde" (hour)."""
 _SECONDS = re.compile("se[ck]")
 
 
 AROUND_MIN = 30
-"""Minutes by which a time of the day may be wrong; twice as many for a full hour."""
+"""Tolerance in minutes around a time of day. It is doubled if the question gives only the hour."""
 _CLOCK = re.compile(
     r"(?<![\w.#-])(?:(?:at|around|um|gegen|ca\.?|circa|~)\s?(?P<at>\d\d?)|(?P<hour>\d\d?)(?=:\d\d|\s?(?:am|pm|uhr|o'clock)\b)"
     r"|(?:(?<=since\s)|(?<=seit\s))(?P<since>\d\d?)(?=\s*(?:[^\w\s:.-]|$)))"
@@ -86,29 +86,32 @@ _PARTS_OF_DAY = {
     )
     for name in names.split()
 }
-"""From which hour to which."""
+"""Start and end hour of each named part of the day."""
 _SAID_OF_DAY = {0: "morning", 12: "afternoon", 18: "evening"}
 _PART_OF_DAY = re.compile(rf"(?<!good )\b(?P<this>this )?(?P<part>{'|'.join(_PARTS_OF_DAY)})\b")
 EVER_MS = 1
-"""Since when everything is: 0 stands for no time."""
+"""Start time of a range with no lower bound. It is not 0, because 0 means "no time given"."""
 
 
 class Span(msgspec.Struct, frozen=True):
-    """From when to when, in Unix milliseconds."""
+    """The time range that a question refers to, in Unix milliseconds."""
 
     since_ms: int = 0
     until_ms: int = 0
-    """0 where it goes on."""
+    """End of the range, or 0 if it extends to the present."""
     said: str = ""
-    """``on Monday, 2026-03-09``: the time as an answer calls it."""
+    """The range as worded in an answer, such as ``on Monday, 2026-03-09``."""
     rest: str = ""
-    """The question without it."""
+    """The question with the time phrase removed."""
     at_ms: int = 0
-    """The moment around which it is; 0 for longer times."""
+    """The point in time at the center of the range, or 0 if the question names a longer period."""
 
 
 def span_in(text: str, now: datetime) -> Span:
-    """The time that ``text`` names, which has neither capitals nor accents; ``now`` has its zone."""
+    """Return the time range that ``text`` mentions, in the time zone of ``now``.
+
+    ``text`` must be in lower case and without accents.
+    """
     day, how = _day_in(in_digits(" ".join(text.split())), now)
     day, how = _part_of(day, how, now)
     if between := _BETWEEN.search(day.rest):
@@ -132,7 +135,7 @@ def span_in(text: str, now: datetime) -> Span:
 
 
 def _part_of(day: Span, how: str, now: datetime) -> tuple[Span, str]:
-    """The morning, afternoon or evening of ``day``, where one is named beside it."""
+    """Narrow ``day`` to its morning, afternoon or evening if the question mentions one."""
     part = _PART_OF_DAY.search(day.rest)
     is_one = day.said in ("today", "yesterday") or day.said.startswith("on ")
     if part is None or not (is_one or part["this"]):
@@ -149,9 +152,10 @@ def _part_of(day: Span, how: str, now: datetime) -> tuple[Span, str]:
 
 
 def _how(text: str, found: re.Match[str]) -> str:
-    """Whether ``since``, ``after`` or ``before`` the time ``found`` in ``text`` is meant; empty for then.
+    """Return ``since``, ``after`` or ``before`` if such a word qualifies the time ``found``.
 
-    "Before yesterday's outage" is about that outage.
+    Otherwise return an empty string. "Before yesterday's outage" refers to that outage, not to the
+    time before yesterday.
     """
     beside = _BESIDE.search(text[: found.start()])
     how = _HOW.get(beside["how"], beside["how"]) if beside is not None else ""
@@ -159,13 +163,13 @@ def _how(text: str, found: re.Match[str]) -> str:
 
 
 def _without(text: str, found: re.Match[str], how: str) -> str:
-    """``text`` without the time ``found``, others like it, and the word for ``how`` before it."""
+    """Remove the time ``found``, its qualifier ``how`` and later matches from ``text``."""
     head = text[: found.start()]
     return f"{_BESIDE.sub('', head) if how else head} {found.re.sub(' ', text[found.end() :])}"
 
 
 def _beside(how: str, span: Span) -> Span:
-    """What lies before or after ``span``, or begins with it."""
+    """Return the range before, after or since ``span``, as selected by ``how``."""
     named = re.sub("^(?:on|in|since) ", "", span.said)
     if how == "before":
         return replace(span, since_ms=EVER_MS, until_ms=span.since_ms, said=f"before {named}")
@@ -179,7 +183,7 @@ def _between(found: re.Match[str], day: Span, now: datetime) -> Span:
     first, last = int(found["hour"]), int(found["last"])
     if max(first, last) > 24:
         return day
-    # "Between 10 and 11 pm" is in the evening from its beginning.
+    # In "between 10 and 11 pm", "pm" applies to both hours.
     begins = _at(
         day, now, _hour(first, found["half"] or found["half_of"]), int(found["minute"] or 0)
     )
@@ -193,7 +197,7 @@ def _between(found: re.Match[str], day: Span, now: datetime) -> Span:
 
 
 def _is_of_twelve(hour: int, half: str | None) -> bool:
-    """Whether ``hour`` may be meant by a clock of twelve: in the afternoon, "since 3" is since 15:00."""
+    """Check whether ``hour`` could be a 12-hour time: in the afternoon, "since 3" means 15:00."""
     return 0 < hour < 12 and half in (None, "o'clock")
 
 
@@ -202,7 +206,7 @@ def _hour(hour: int, half: str | None) -> int:
 
 
 def _at(day: Span, now: datetime, hour: int, minute: int) -> datetime:
-    """That time of ``day``, or the last time that it was so late."""
+    """Return the given time on ``day``, or its most recent occurrence if no day was named."""
     named = datetime.fromtimestamp(day.since_ms / 1_000, now.tzinfo) if day.since_ms else now
     at = _midnight(named) + timedelta(hours=hour, minutes=min(59, minute))
     if _ms(at) < day.since_ms:
@@ -211,14 +215,14 @@ def _at(day: Span, now: datetime, hour: int, minute: int) -> datetime:
 
 
 def _day_in(text: str, now: datetime) -> tuple[Span, str]:
-    """The days that ``text`` names, and whether it means those before or after them."""
+    """Return the days that ``text`` mentions and their qualifier, such as ``before``."""
     for pattern, read in _TIMES:
         for found in pattern.finditer(text):
             try:
                 since, days, said = read(found, now)
                 until = since + timedelta(days=days)
             except (ValueError, OverflowError):
-                continue  # There is no 31st of February.
+                continue  # An invalid date, such as February 31.
             how = _how(text, found)
             until_ms = 0 if not days or until > now else _ms(until)
             return Span(_ms(since), until_ms, said, _without(text, found, how)), how
@@ -234,7 +238,7 @@ def _midnight(now: datetime, days_ago: int = 0) -> datetime:
 
 
 Found = tuple[datetime, int, str]
-"""When it began, how many days it has (0: up to now), and what it is called."""
+"""A start time, a number of days (0 means until now), and the wording for an answer."""
 
 
 def _on(day: datetime) -> Found:
@@ -341,4 +345,4 @@ _TIMES = tuple(
         (rf"(?:(?:last|past|previous|letzten?|vorigen?)\s)?(?P<weekday>{_WEEKDAY})", _weekday),
     )
 )
-"""What a time looks like, the most exact first, and how it is read."""
+"""Pairs of a time pattern and its parser, most specific first."""

@@ -1,4 +1,4 @@
-"""The answer itself, in one line: what was asked for, or that the log does not say it (pure)."""
+"""The first line of an answer: the requested fact, or a note that it is not recorded. No I/O."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -29,22 +29,22 @@ from engine.vocabulary import Doer
 
 NOT_SAID = "The log does not say"
 OF_USERS = "that users felt"
-"""The subject of a question about all that they use."""
+"""Subject used when a question is about user impact rather than a specific service."""
 MOST_NAMED = 3
 MOST_SERVICES = 8
 MINUTE_MS = 60_000
 EXACT_MS = 120_000
-"""What lasted less long is told to the second."""
+"""Start and end times of incidents shorter than this are shown with seconds."""
 
 
 def dated(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
-    """``at 14:29``, or ``on 2026-03-09 at 14:29`` on another day than that of ``now_ms``."""
+    """Format a time as ``at 14:29``, or as ``on 2026-03-09 at 14:29`` if it is not today."""
     at, now = (datetime.fromtimestamp(it / 1_000, zone) for it in (at_ms, now_ms))
     return f"at {at:%H:%M}" if at.date() == now.date() else f"on {at:%Y-%m-%d at %H:%M}"
 
 
 def _about(subject: str, *, is_now: bool = False) -> str:
-    """What incidents are limited to: ``about payments``, or those of users."""
+    """Return the phrase that follows "incidents" to name the subject, such as ``about payments``."""
     if subject == OF_USERS:
         return " that users feel" if is_now else f" {subject}"
     return f" about {subject}" if subject else ""
@@ -57,9 +57,10 @@ def which(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """What must be known before the first of ``rows`` answers: that others are open, or that it is over.
+    """Return a prefix that clarifies which incident the answer is about (the first of ``rows``).
 
-    Empty where that one alone can be meant.
+    The prefix mentions other open incidents, or when the incident happened if it is closed. It is
+    empty if there is no ambiguity.
     """
     row, aim = rows[0], question.aim
     if question.incident or aim in (Aim.RUNBOOK, Aim.BEFORE, Aim.LIED):
@@ -83,7 +84,7 @@ def which(
     if at.startswith("at ") and ago_ms >= MINUTE_MS:
         at += f" ({span(ago_ms // MINUTE_MS * MINUTE_MS)} ago)"
     if aim in (Aim.LASTED, Aim.TIMES):
-        at = ""  # The answer itself says when.
+        at = ""  # The answer already includes the time.
     elif aim is Aim.CHANGE:
         at = f"before what began {at}"
     place = sentence(", ".join(filter(None, (at, of_all))))
@@ -97,7 +98,10 @@ def of_service(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """For how long users were not served, and why; ``rows`` are the incidents that they may have felt."""
+    """Describe how long user requests failed and why.
+
+    ``rows`` are the incidents that may have affected users.
+    """
 
     def lasted_ms(bad: Bad) -> int:
         return (bad[1] or now_ms) - bad[0]
@@ -157,13 +161,13 @@ def of_lengths(
     now_ms: int,
     log_ends_ms: int = 0,
 ) -> str:
-    """How long each of several incidents lasted."""
+    """Describe the duration of each incident in ``rows`` and their total."""
     when = f" {question.when}" if question.when else ""
     ends_ms = log_ends_ms or now_ms
     ordered = sorted(rows, key=lambda it: it.opened_ms)
     named = [f"{it.title} ({span((it.closed_ms or ends_ms) - it.opened_ms)})" for it in ordered]
     in_all_ms = until_ms = 0
-    for it in ordered:  # What two have in common counts once.
+    for it in ordered:  # Count overlapping time only once.
         closed_ms = it.closed_ms or ends_ms
         in_all_ms += max(0, closed_ms - max(it.opened_ms, until_ms))
         until_ms = max(until_ms, closed_ms)
@@ -176,7 +180,7 @@ def _clock(at_ms: int, zone: tzinfo | None) -> str:
 
 
 def unanswerable(question: Question, services: Iterable[str]) -> str:
-    """Why no log of incidents can answer ``question``; empty where one may."""
+    """Return why the incident history cannot answer ``question``, or "" if it might."""
     if question.is_of_future:
         return f"{NOT_SAID} what will be: it only has what happened."
     if not question.is_foreign:
@@ -191,15 +195,15 @@ def unanswerable(question: Question, services: Iterable[str]) -> str:
 
 
 def _newest(named: Sequence[str]) -> str:
-    """The end of a sentence about all that is ``named``, the oldest first."""
-    once = list(dict.fromkeys(reversed(named)))[::-1]  # What came again stands where it came last.
+    """Return a sentence ending that lists the newest entries of ``named`` (given oldest first)."""
+    once = list(dict.fromkeys(reversed(named)))[::-1]  # A repeated entry keeps its last position.
     times = Counter(named)
     said = [f"{it} ({times[it]} times)" if times[it] > 1 else it for it in once[-MOST_NAMED:]]
     return f"{':' if len(once) <= MOST_NAMED else '; the newest:'} {'; '.join(said)}"
 
 
 def of_none(question: Question, subject: str) -> str:
-    """What is said where no incident fits."""
+    """Return the answer for a question that matches no incident."""
     about_it = _about(subject)
     when = f" {question.when}" if question.when else ""
     if question.is_of_open:
@@ -210,7 +214,10 @@ def of_none(question: Question, subject: str) -> str:
 
 
 def of_calm(question: Question, subject: str, ends: str) -> str:
-    """What is said of a time without an incident; ``ends`` is since when nobody watched, where that is so."""
+    """Return the answer for a time range without incidents.
+
+    ``ends`` is the formatted time at which monitoring stopped, or empty if it covered the whole range.
+    """
     about_it = _about(subject)
     known = f"; the engine last looked {ends}" if ends else ""
     return f"The log has no incident{about_it} {question.when}{known}."
@@ -223,7 +230,10 @@ def of_now(
     now_ms: int,
     log_ends_ms: int = 0,
 ) -> str:
-    """How it is: the incidents that are open, or what was over last; ``log_ends_ms`` is when a copy ended."""
+    """Describe the open incidents, or the last closed one if none is open.
+
+    ``log_ends_ms`` is the end time of the ledger if it is a copy.
+    """
     about_it = _about(subject, is_now=True)
     lasting = sorted((it for it in rows if not it.closed_ms), key=lambda it: it.opened_ms)
     if not lasting:
@@ -243,7 +253,7 @@ def of_repairs(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """What was restarted, rolled back or the like, and when."""
+    """List the restarts, rollbacks and other fixes in ``rows`` with their times."""
     when = f" {question.when}" if question.when else ""
     about_it = _about(subject)
     done = sorted((it for it in rows if it.repair), key=lambda it: it.opened_ms)
@@ -256,7 +266,10 @@ def of_repairs(
 def of_many(
     question: Question, subject: str, rows: tuple[PastIncident, ...], log_ends_ms: int = 0
 ) -> str:
-    """How many incidents there were, and which; ``log_ends_ms`` is when a copy ended."""
+    """Count the incidents in ``rows`` and list the newest.
+
+    ``log_ends_ms`` is the end time of the ledger if it is a copy.
+    """
     about_it = _about(subject)
     when = f" {question.when}" if question.when else ""
     lasting = sum(not it.closed_ms for it in rows)
@@ -269,7 +282,7 @@ def of_many(
 
 
 def of_services(question: Question, rows: Iterable[PastIncident]) -> str:
-    """Whose fault incidents were, the most frequent first."""
+    """List the services by the number of incidents they caused, highest first."""
     when = f" {question.when}" if question.when else ""
     counted = Counter(it.service for it in rows if it.service).most_common()
     if not counted:
@@ -281,7 +294,10 @@ def of_services(question: Question, rows: Iterable[PastIncident]) -> str:
 
 
 def worst(question: Question, row: PastIncident, now_ms: int, log_ends_ms: int = 0) -> str:
-    """That ``row`` lasted longest; ``log_ends_ms`` is when a copy ended."""
+    """Describe ``row`` as the longest incident.
+
+    ``log_ends_ms`` is the end time of the ledger if it is a copy.
+    """
     took = span((row.closed_ms or log_ends_ms or now_ms) - row.opened_ms)
     when = f" {question.when}" if question.when else ""
     so_far = "" if row.closed_ms else " until the log ended" if log_ends_ms else " so far"
@@ -289,19 +305,19 @@ def worst(question: Question, row: PastIncident, now_ms: int, log_ends_ms: int =
 
 
 class OneIncident:
-    """Answers about one incident."""
+    """Builder of one-line answers to questions about a single incident."""
 
     def __init__(
         self, told: Postmortem, account: Account, now_ms: int, zone: tzinfo | None
     ) -> None:
-        """Answer about the incident in ``told``, by the clock of ``zone``."""
+        """Use the postmortem ``told`` as the source, and show times in the time zone ``zone``."""
         self._told = told
         self._account = account
         self._now_ms = now_ms
         self._zone = zone
 
     def answer(self, question: Question, before: tuple[PastIncident, ...] = ()) -> str:
-        """What ``question`` asks for first; ``before`` are earlier incidents like this one."""
+        """Return the direct answer to ``question``. ``before`` lists similar earlier incidents."""
         by_aim: dict[Aim | None, Callable[[], str]] = {
             Aim.WHY: self._why,
             Aim.LASTED: self._times,
@@ -436,7 +452,8 @@ class OneIncident:
         said = [f"{it.who}: {it.text}" for it in self._told.record if it.kind == "convicted"]
         if said:
             return f"{sentence('; '.join(said))}."
-        # The proof may have come before or after it; what follows from that stands in the tasks.
+        # The agent may have been quarantined before or after the incident, so check the follow-up
+        # tasks.
         liars = [it.text for it in self._told.tasks if it.command.startswith(REPLACE)]
         return " ".join(liars) or f"{NOT_SAID} that any agent lied."
 

@@ -1,4 +1,4 @@
-"""What our own words can say of a change or a log line that somebody brings along (pure)."""
+"""Built-in analysis of a diff or a log line that the user supplies. No I/O."""
 
 import re
 
@@ -28,11 +28,14 @@ _WORDS = {
     FaultKind.FAILED: "schedule cron command image entrypoint timeout deadline path",
 }
 _SETTINGS = "host port url timeout limit pool user password key cert path size max enabled replicas"
-"""What is wrong most often where a release or its settings are."""
+"""Keywords for the most common mistakes in a release or its settings."""
 
 
 def about_change(change: str, told: Postmortem | None) -> Answer:
-    """The added lines whose words fit the cause best: a place to begin, and no proof."""
+    """Return the added lines of a diff whose keywords best match the incident's cause.
+
+    The result is a starting point for investigation, not proof.
+    """
     suspect = told.cause.suspect if told is not None else None
     kind = FaultKind(suspect.kind) if suspect is not None else None
     words = set((_WORDS.get(kind, "") if kind is not None else "").split()) | set(_SETTINGS.split())
@@ -63,7 +66,7 @@ def about_change(change: str, told: Postmortem | None) -> Answer:
 
 
 def about_line(line: str) -> Answer:
-    """What a log line says, where its words are known."""
+    """Explain a log line and suggest a fix if it matches a known cause."""
     template = typed(line)
     cause = CAUSES.get(cause_in(line))
     if cause is None:

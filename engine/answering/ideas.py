@@ -1,6 +1,7 @@
-"""What the words of a question mean, in English and in German, also where they are misspelt (pure).
+"""Mapping of English and German words, including misspelled ones, to concepts. No I/O.
 
-A question is a bag of ideas: neither its order nor its grammar matters, and each idea has many words.
+A question is treated as a set of concepts, so word order and grammar are ignored. Each concept has
+many synonyms.
 """
 
 import re
@@ -9,13 +10,13 @@ from difflib import get_close_matches
 from enum import StrEnum
 
 ALIKE = 0.84
-"""How much of a word has to be right: a letter too many, too few or in the wrong place is forgiven."""
+"""Minimum similarity for spelling correction. It allows one extra, missing or misplaced letter."""
 SHORT = 5
-"""Letters of a word that is too short for that: it may only have two of them swapped."""
+"""Length below which a word is too short for fuzzy matching and only swapped letters are corrected."""
 
 
 class Idea(StrEnum):
-    """What a word may stand for."""
+    """A meaning that a word in a question can have."""
 
     ACK = "answered"
     AGENT = "agent"
@@ -49,19 +50,19 @@ class Idea(StrEnum):
     NOTE = "noted"
     NOW = "now"
     PART = "some service"
-    """Comes beside a name."""
+    """A generic word that accompanies a name, such as "service" or "pod"."""
     PEOPLE = "users"
     OFTEN = "how often"
     OPEN = "open"
     REPAIR = "repair"
     RUNBOOK = "runbook"
     SITE = "site"
-    """All that users use."""
+    """The user-facing product as a whole."""
     STORY = "story"
     SPAN = "minutes"
     SURE = "sure"
     THING = "thing"
-    """What an incident may be about, though no service is called so."""
+    """A possible topic of an incident that is not a service name, such as "disk"."""
     TROUBLE = "trouble"
     WELL = "well"
     WHEN = "when"
@@ -201,10 +202,10 @@ _WORDS = {
 
 
 def plain_word(word: str) -> str:
-    """``word`` without capitals and accents: ``Störung`` is ``stoerung``, and so is ``stoerung``."""
+    """Convert ``word`` to lower case and remove accents: ``Störung`` becomes ``stoerung``."""
     folded = word.casefold()
     if folded.isascii():
-        return folded  # As most of all that incidents are told in.
+        return folded  # Fast path: most incident text is ASCII.
     for letter, letters in (("ä", "ae"), ("ö", "oe"), ("ü", "ue"), ("ß", "ss"), ("’", "'")):
         folded = folded.replace(letter, letters)
     return "".join(
@@ -226,11 +227,11 @@ _STEMS = _table(stems=True)
 _MEANT = [word for word, idea in (_EXACT | _STEMS).items() if len(word) >= SHORT and idea]
 _SWAPPED = {(it[0], "".join(sorted(it))): it for it in reversed(_EXACT) if 2 < len(it) <= SHORT}
 _NO_NAME = re.compile(r"\w{3,}(?:ly|weise|[^e]ed)|(?:\w{2,5})?ge\w{2,}(?<!men)t")
-"""Adverbs and participles: hardly anybody calls a service so."""
+"""Matches adverbs and participles, which are unlikely to be service names."""
 
 
 def idea_of(word: str) -> Idea | None:
-    """What a plain ``word``, or two with a hyphen between them, stands for; None where nobody knows it."""
+    """Return the concept of a normalized word or hyphenated word pair, or None if unknown."""
     if (found := _EXACT.get(word)) is not None or "-" in word:
         return found
     stem = max((it for it in _STEMS if word.startswith(it)), key=len, default="")
@@ -242,12 +243,12 @@ def idea_of(word: str) -> Idea | None:
 
 
 def is_filler(word: str) -> bool:
-    """Whether a plain ``word`` stands in sentences about anything."""
+    """Check whether a normalized word is a stop word."""
     return _EXACT.get(word) is Idea.FILLER
 
 
 def idea_like(word: str) -> Idea | None:
-    """What ``word`` was meant to stand for, if it is misspelt."""
+    """Return the concept of the known word that ``word`` is a misspelling of, or None."""
     if len(word) <= SHORT and (swapped := _SWAPPED.get((word[:1], "".join(sorted(word))))):
         return _EXACT[swapped]
     close = closest(word, _MEANT)
@@ -255,7 +256,7 @@ def idea_like(word: str) -> Idea | None:
 
 
 def closest(word: str, names: list[str]) -> str:
-    """Which of ``names`` a misspelt ``word`` is; empty for none."""
+    """Return the entry of ``names`` that ``word`` is a misspelling of, or an empty string."""
     if len(word) < SHORT:
         return ""
     return next(iter(get_close_matches(word, names, 1, ALIKE)), "")

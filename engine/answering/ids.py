@@ -1,7 +1,8 @@
-"""Names of evidence: short enough to be typed, and each opens something (pure).
+"""Short evidence ids that a user can type to open the evidence. No I/O.
 
-``7`` is an incident, ``7:41`` what entry 41 of the log says of it, ``orders@12:03:11`` how a service was seen then.
-``runbook:payments.md`` is one of the user's own, ``logs/query@12:03:11`` what a foreign server's tool answered then.
+``7`` is an incident, and ``7:41`` is ledger entry 41 of that incident. ``orders@12:03:11`` is a
+service's state at that time. ``runbook:payments.md`` is one of the user's runbooks.
+``logs/query@12:03:11`` is the result of an external MCP tool at that time.
 """
 
 import re
@@ -18,47 +19,47 @@ _ID = re.compile(
 
 
 class Opened(msgspec.Struct, frozen=True):
-    """What an id names."""
+    """A parsed evidence id."""
 
     incident: str = ""
     entry: int = 0
-    """0 for all of the incident."""
+    """Sequence number of the ledger entry, or 0 for the whole incident."""
     service: str = ""
     time: str = ""
     runbook: str = ""
-    """A path, from the folder of runbooks on."""
+    """Path of a runbook, relative to the runbook directory."""
     told: str = ""
-    """What a tool answered: the whole id."""
+    """The complete id, if it refers to the result of an external tool."""
 
     @property
     def is_incident(self) -> bool:
-        """Whether it names all of an incident, so that it can be asked about."""
+        """Whether the id refers to a whole incident, which can be the subject of a question."""
         return bool(self.incident) and not self.entry
 
 
 def incident_id(number: str, entry: int = 0) -> str:
-    """The id of an incident, or of one entry about it."""
+    """Return the evidence id of an incident, or of one of its ledger entries."""
     return f"{number}:{entry}" if entry else number
 
 
 def seen_id(service: str, at_ms: int, zone: tzinfo | None = None) -> str:
-    """The id of how ``service`` was seen, by the clock of ``zone``."""
+    """Return the evidence id of the state of ``service`` at ``at_ms``, in the time zone ``zone``."""
     return f"{service}@{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 
 
 def runbook_id(path: str) -> str:
-    """The id of the runbook at ``path``, from the folder of runbooks on."""
+    """Return the evidence id of the runbook at ``path``, relative to the runbook directory."""
     return f"runbook:{path}"
 
 
 def told_id(server: str, tool: str, at_ms: int, zone: tzinfo | None = None) -> str:
-    """The id of what ``tool`` of ``server`` answered, by the clock of ``zone``."""
+    """Return the evidence id of an MCP tool's result at ``at_ms``, in the time zone ``zone``."""
     name = "_".join(server.replace("/", "_").replace("@", "_").split())
     return f"{name}/{tool}@{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 
 
 def parse(text: str) -> Opened | None:
-    """What ``text`` names; None where it is no id."""
+    """Parse ``text`` as an evidence id. Return None if it is not one."""
     found = _ID.fullmatch(text.strip())
     if found is None:
         return None
@@ -73,7 +74,7 @@ def parse(text: str) -> Opened | None:
 
 
 def at_ms(time: str, newest_ms: int, zone: tzinfo | None = None) -> int:
-    """The last moment up to ``newest_ms`` at which a clock showed ``time``."""
+    """Return the last Unix time in ms, up to ``newest_ms``, whose time of day is ``time``."""
     hour, minute, second = map(int, time.split(":"))
     newest = datetime.fromtimestamp(newest_ms / 1_000, zone)
     found = newest.replace(hour=hour % 24, minute=minute, second=second, microsecond=0)

@@ -1,6 +1,7 @@
-"""What foreign tools answered for a briefing, kept for a while: so its evidence can be opened.
+"""Cache of the external tool results sent to an LLM, so that the user can open them as evidence.
 
-It lies in the user's cache and not in the run: whoever asks may not be who runs the engine.
+The cache is in the user's cache directory rather than the data directory, because the user who asks
+may not be the one who runs the engine.
 """
 
 from collections.abc import Sequence
@@ -16,18 +17,21 @@ from engine.files import PRIVATE, replace_file
 from engine.mcp.told import Told
 
 MOST_KEPT = 64
-"""Answers about one ledger; the oldest go."""
+"""Maximum number of cached results per ledger. The oldest are dropped."""
 
 
 class Kept(msgspec.Struct, frozen=True, array_like=True):
-    """One answer by its id."""
+    """A cached tool result and its evidence id."""
 
     id: str
     told: Told
 
 
 def keep(ledger: Path, answers: Sequence[Kept]) -> None:
-    """Keep ``answers`` about the incidents of ``ledger``; a full disk only costs that they cannot be opened."""
+    """Add tool results to the cache of ``ledger``.
+
+    Write errors, such as a full disk, are ignored; the results then cannot be opened later.
+    """
     path = answers_of(ledger)
     with suppress(OSError):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -36,10 +40,10 @@ def keep(ledger: Path, answers: Sequence[Kept]) -> None:
 
 
 def kept(ledger: Path, name: str) -> Told:
-    """The answer called ``name``.
+    """Return the cached tool result with the evidence id ``name``.
 
     Raises:
-        Malformed: it is not kept any more.
+        Malformed: The result is no longer cached.
     """
     for it in reversed(_read(answers_of(ledger))):
         if it.id == name:
@@ -48,7 +52,7 @@ def kept(ledger: Path, name: str) -> Told:
 
 
 def answers_of(ledger: Path) -> Path:
-    """The file in which answers about ``ledger`` are kept."""
+    """Return the path of the tool result cache for ``ledger``."""
     name = sha256(str(ledger.resolve()).encode()).hexdigest()[:24]
     return platformdirs.user_cache_path("incident-commander") / "told" / f"{name}.json"
 

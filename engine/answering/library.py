@@ -1,4 +1,4 @@
-"""Looks up in a run's ledger, and in the engine's pictures beside it, what a question is about."""
+"""Lookup of the facts for a question in the ledger and the engine's state history."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -34,40 +34,40 @@ from engine.stream.state import ScreenState
 from engine.telemetry.redaction import redact
 
 AROUND_MS = 3_000
-"""A second may have no picture of its own."""
+"""Search window for a state snapshot, because not every second has one."""
 _EVERYWHERE = frozenset({"default"})
-"""Names of places that say nothing of what runs there."""
+"""Namespace and project names that are too generic to identify a group of services."""
 MOST_FOUND = 10
-"""Entries of the library among which what fits is chosen."""
+"""Number of search results from which matching runbooks and incidents are selected."""
 
 
 class Library:
-    """What one run knows."""
+    """Reader of one instance's ledger and state history, used to answer questions."""
 
     def __init__(self, ledger: Path) -> None:
-        """Look at the ledger in the file ``ledger``.
+        """Open the ledger file ``ledger``.
 
         Raises:
-            Malformed: it cannot be used; names file and remedy.
+            Malformed: The ledger is unusable. The message names the file and the fix.
         """
         self.ledger = ledger
         self._past = Past(ledger)
         self._sightings = ledger.with_name(SIGHTINGS)
 
     def close(self) -> None:
-        """Let go of the files."""
+        """Close the ledger."""
         self._past.close()
 
     @property
     def fleet(self) -> Manifest:
-        """The fleet that the log is about."""
+        """The fleet manifest recorded in the ledger."""
         return self._past.fleet
 
     def look_up(self, text: str, now: datetime, progress: Callable[[str], None]) -> Known:
-        """All that an answer to ``text`` is made of.
+        """Collect all the facts needed to answer the question ``text``.
 
         Raises:
-            Malformed: the ledger is damaged, or has no such incident.
+            Malformed: The ledger is damaged or has no such incident.
         """
         rows = self._past.all(progress)
         told = {word for row in rows for word in words_of(row)}
@@ -112,9 +112,9 @@ class Library:
         )
 
     def _served(self, rows: Sequence[PastIncident], now_ms: int) -> Served:
-        """How users fared: by the ledger's word, else by the engine's pictures of the last hours."""
+        """Return user-facing availability from the ledger, or else from the recent state history."""
         if (failed := self._past.failed) is not None:
-            # Nobody knows how it went on after the end of a copy.
+            # Nothing is known about the time after the end of a copied ledger.
             last_ms = now_ms if self._past.is_copy else 0
             first_ms = min([self._past.began_ms, *(it[0] for it in failed)])
             return Served(tuple((it[0], it[1] or last_ms) for it in failed), ((first_ms, last_ms),))
@@ -125,12 +125,12 @@ class Library:
         return served.with_probes([(row, self._past.probes(row.key)) for row in rows])
 
     def _groups(self) -> Mapping[str, Collection[str]]:
-        """Services by the namespace or the project that they run in, as people call them together."""
+        """Return the services grouped by namespace or project, which a question may use as a name."""
         found: dict[str, set[str]] = {}
         try:
             settings = settings_of(RunPaths(root_of(self.ledger)))
         except (Malformed, OSError):
-            return found  # Who asks is told what is known; main.py doctor names what is wrong.
+            return found  # Answer without groups; main.py doctor reports the settings error.
         for name, bound in (settings.resources if settings is not None else {}).items():
             place = getattr(bound, "namespace", "") or getattr(bound, "project", "")
             if place and place not in _EVERYWHERE:
@@ -140,14 +140,15 @@ class Library:
     def _read_up(
         self, question: Question, row: PastIncident | None, rows: Sequence[PastIncident]
     ) -> tuple[tuple[PastIncident, ...], tuple[Found, ...]]:
-        """Earlier incidents that were like the one in ``row``, and the runbooks that may help."""
+        """Return earlier incidents similar to ``row``, and the runbooks that may help."""
         sought = sought_for(question, row)
         folder = runbooks_of(root_of(self.ledger))
-        # By words alone, since our own words wait for nobody (``engine.answering.others`` asks for more).
+        # Use keyword search only, so the built-in answer never waits. ``engine.answering.others``
+        # adds semantic search.
         library = open_library([it.name for it in self.fleet.service], folder, self.ledger)
         try:
             if folder is not None:
-                with suppress(Malformed):  # The folder is gone, and the postmortem says so.
+                with suppress(Malformed):  # The directory is missing; the postmortem reports that.
                     library.take_runbooks(folder)
             library.take_incidents(rows)
             by_words = library.find(replace(sought, source=Source.INCIDENT), MOST_FOUND)
@@ -163,13 +164,13 @@ class Library:
         try:
             return read_last(self._sightings, SPAN_MS) if self._sightings.is_file() else []
         except Malformed:
-            return []  # Only pictures: the log says what matters.
+            return []  # The state history is optional; the essential facts are in the ledger.
 
     def row(self, number: str) -> PastIncident:
-        """The incident called ``number``.
+        """Return the incident with the given number.
 
         Raises:
-            Malformed: there is none.
+            Malformed: There is no such incident.
         """
         found = about(Question(incident=number), self._past.all())
         if not found:
@@ -177,18 +178,18 @@ class Library:
         return found[0]
 
     def postmortem(self, number: str) -> Postmortem:
-        """The story of the incident called ``number``.
+        """Return the postmortem of the incident with the given number.
 
         Raises:
-            Malformed: there is none.
+            Malformed: There is no such incident.
         """
         return self._past.postmortem(self.row(number).key)
 
     def open(self, named: Opened) -> Iterator[str]:
-        """What stands behind an id, line by line.
+        """Yield the lines of the evidence that an evidence id refers to.
 
         Raises:
-            Malformed: nothing does.
+            Malformed: The evidence does not exist.
         """
         if named.service:
             yield from self._seen(named)
@@ -220,7 +221,7 @@ class Library:
         folder = runbooks_of(root_of(self.ledger))
         if folder is None:
             raise Malformed("this run's settings name no runbooks: [runbooks] folder = ...")
-        # Whoever asks from elsewhere names files of this folder, and no others.
+        # A remote user must be able to read only files in the runbook directory.
         stamp = walk(folder).files.get(path)
         if stamp is None:
             raise Malformed(f"{path}: no such runbook in {folder}: main.py runbook")

@@ -1,8 +1,8 @@
-"""What a log line's template may say to a language model: words that software uses, and nothing else (pure).
+"""Masking of log templates against prompt injection before they are sent to an LLM. No I/O.
 
-A template has placeholders for what varies by its form. But whoever can have a service log the same words
-again and again can write a whole sentence into one. So only words from a fixed list stay. None of them asks
-for anything, and no service is named by them.
+A template has placeholders for variable parts, but an attacker who can make a service log the same
+text repeatedly can put a whole sentence into one. Therefore only words from a fixed allowlist are
+kept. None of them expresses an instruction, and service names are masked.
 """
 
 import re
@@ -12,14 +12,14 @@ MOST_WORDS = 24
 MASK = "…"
 
 _SAID = (
-    # What went wrong.
+    # Words for failures.
     "abort aborted bad broken cannot canceled cancelled closed conflict corrupt could crash crashed deadlock "
     "denied died down duplicate empty error errors exceeded exception exhausted exited expired fail failed "
     "failing fails failure fatal full hang hung illegal incomplete insufficient invalid killed lost malformed "
     "mismatch missing never no none not null out over overflow panic refused rejected reset segmentation "
     "stale stuck terminated timeout timed too unable unauthorized unavailable unexpected unhandled unknown "
     "unreachable unresolved unsupported violation warning wrong "
-    # What it was about.
+    # Words for the things that fail.
     "access account address allocation answer argument attempt authentication authority backend body buffer "
     "cache call certificate channel checkpoint client clock cluster code column commit connect connecting "
     "connection connections constraint context cpu credentials data database deadline descriptor descriptors "
@@ -32,7 +32,7 @@ _SAID = (
     "size slot slots socket space stack state status storage stream syntax system table task thread threads "
     "time tls token tokens topic transaction type upstream url user value version volume wait waiting watermark "
     "worker workers write "
-    # What holds it together.
+    # Connecting words.
     "a after all an and are as at be been before between but by did does during enough expected few for from "
     "had has have in into is it left less limited many maximum max minimum min more most of off on one only "
     "or other per reached received remaining same since size than that the this to too total two until up "
@@ -44,11 +44,11 @@ _TOKEN = re.compile(r"<(?:\*|[a-z]{2,8})>|[A-Za-z]+(?:'t)?")
 _NAME = re.compile(r"[A-Za-z0-9][\w.:+@/-]{0,79}")
 _LETTERS = re.compile(r"[A-Za-z]{4,}")
 MOST_LETTERS = 2
-"""Words of a release's name; more of them are a sentence."""
+"""Maximum number of words in a release name. A name with more could be a sentence."""
 
 
 def masked(template: str, services: Collection[str]) -> str:
-    """``template`` with a sign for each stretch of words that are not on the list, or that name a service."""
+    """Replace each sequence of service names and non-allowlisted words with ``MASK``."""
     found: list[str] = []
     for token in _TOKEN.findall(template):
         word = token if _PLACEHOLDER.fullmatch(token) else token.lower()
@@ -60,6 +60,6 @@ def masked(template: str, services: Collection[str]) -> str:
 
 
 def release_name(text: str) -> str:
-    """A release's name, which comes from outside; a sign where it could be a sentence."""
+    """Return an untrusted release name, or ``MASK`` if it could be a sentence."""
     is_name = _NAME.fullmatch(text) and len(_LETTERS.findall(text)) <= MOST_LETTERS
     return text if is_name else MASK

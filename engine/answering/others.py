@@ -1,4 +1,7 @@
-"""Asks the foreign tools that the settings name, for a model's briefing: bounded, and never before our own words."""
+"""Extra context for an LLM from the configured MCP tools and from semantic runbook search.
+
+The queries have time limits and run only after the built-in answer is shown.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -20,11 +23,11 @@ from engine.paths import RunPaths
 from engine.scribe.order import Order, Quote
 
 WITHIN_S = 15.0
-"""Whoever waits for a model does not wait longer for what it is told; what came by then counts."""
+"""Maximum time to wait for external tools. The results received by then are used."""
 
 
 def with_others(ledger: Path, known: Known, tell: Callable[[str], None], order: Order) -> Order:
-    """``order`` with what the listed tools say of its incident, and the runbooks that mean the same."""
+    """Add external tool results and semantic runbook matches to the LLM request ``order``."""
     if order.task not in TOLD_BY_OTHERS:
         return order
     books = found_by_meaning(ledger, known) or order.quotes
@@ -32,7 +35,7 @@ def with_others(ledger: Path, known: Known, tell: Callable[[str], None], order: 
 
 
 def found_by_meaning(ledger: Path, known: Known) -> Sequence[Quote]:
-    """The runbooks that fit best, where the settings name who finds them by what they mean; else none."""
+    """Return quotes of the best-matching runbooks, or nothing if semantic search is unavailable."""
     row = known.incidents[0] if known.told is not None else None
     sought = replace(sought_for(known.question, row), source=Source.RUNBOOK)
     try:
@@ -41,7 +44,8 @@ def found_by_meaning(ledger: Path, known: Known) -> Sequence[Quote]:
         return ()
     try:
         found = library.find(sought, MOST_RUNBOOKS)
-        # Either a name, or "name: why not": then the words alone have found these, as they had before.
+        # ``said`` is "name" on success and "name: error" on failure. After a failure the results
+        # are only the keyword matches found earlier.
         if not library.said or ": " in library.said:
             return ()
     finally:
@@ -61,10 +65,13 @@ def found_by_meaning(ledger: Path, known: Known) -> Sequence[Quote]:
 
 
 def told_by_others(ledger: Path, known: Known, tell: Callable[[str], None]) -> Sequence[Quote]:
-    """What every listed tool says of the incident that ``known`` is about; ``tell`` hears who does not answer."""
+    """Query every configured MCP tool about the incident in ``known`` and return quotes.
+
+    Progress and failures are reported through ``tell``.
+    """
     if known.told is None:
         return ()
-    from engine.mcp.foreign import ask_all, case_of  # Only where a model runs beside the engine.
+    from engine.mcp.foreign import ask_all, case_of  # Needed only if an LLM is configured.
     from engine.settings import settings_of
 
     try:

@@ -1,4 +1,4 @@
-"""An answer in words of ours, at once and without any model (pure)."""
+"""The built-in answer to a question, produced immediately and without an LLM. No I/O."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -40,11 +40,11 @@ MOST_ODD = 5
 MOST_BEFORE = 5
 MOST_TASKS = 3
 MOST_TOLD = 20
-"""Of the incidents of a time; all of them stand in ``main.py incident list``."""
+"""Maximum number of incidents listed for a time range. ``main.py incident list`` shows all."""
 FRESH_MS = 60_000
-"""What was seen longer ago is told with its time."""
+"""Observations older than this are shown with their time."""
 RELATED_MS = 15 * 60_000
-"""An incident that ended within so long may still be what is asked about."""
+"""An incident that ended within this time may still be the subject of a question."""
 
 _HEADINGS: Mapping[Aim | None, str] = {
     Aim.DONE: "What was done",
@@ -66,45 +66,45 @@ FROZEN = "All automation is frozen: nothing is repaired until somebody says main
 
 
 class Known(msgspec.Struct, frozen=True):
-    """All that an answer is made of."""
+    """All the facts from which an answer is built."""
 
     question: Question
     now_ms: int
     incidents: tuple[PastIncident, ...] = ()
-    """Those that the question may mean, open ones first, then the newest."""
+    """The incidents that the question may refer to: open ones first, then the newest."""
     told: Postmortem | None = None
-    """The story of the first of them."""
+    """The postmortem of the first incident in ``incidents``."""
     odd: tuple[Oddity, ...] = ()
-    """What stands out."""
+    """The services that currently behave abnormally."""
     before: tuple[PastIncident, ...] = ()
-    """Earlier ones that were like it, the likest first."""
+    """Similar earlier incidents, most similar first."""
     runbooks: tuple[Found, ...] = ()
-    """The user's own that may help."""
+    """The user's runbooks that may help."""
     asked: tuple[Oddity, ...] = ()
-    """How the services are that the question names."""
+    """The current state of the services that the question names."""
     seen_ms: int = 0
-    """When the engine last looked; 0 where no picture of its is left."""
+    """Time of the engine's last state snapshot, or 0 if none is stored."""
     services: tuple[str, ...] = ()
-    """Those of the fleet."""
+    """The names of all services in the fleet."""
     watched: tuple[int, int] = (0, 0)
-    """Of which time the log would tell an incident, in Unix milliseconds."""
+    """The time range that the ledger covers, in Unix milliseconds."""
     served: Served = Served()
-    """How users fared in the time that the question names, where it is about them."""
+    """User-facing availability in the question's time range, if the question is about users."""
     is_frozen: bool = False
-    """Whether nothing was repaired when the engine last looked, because people said so."""
+    """Whether automation was frozen in the engine's last state snapshot."""
     is_of_one: bool = False
-    """Whether this is a recording of a single incident, so that nobody doubts which is meant."""
+    """Whether the ledger is a recording of a single incident, so the question cannot be ambiguous."""
     has_halted: bool = False
-    """Whether the swarm lacked a quorum when the engine looked last."""
+    """Whether the swarm lacked a quorum in the engine's last state snapshot."""
 
 
 def number_of(key: str) -> str:
-    """An incident's number, out of its key."""
+    """Return the incident number contained in an incident key."""
     return key.rpartition("#")[2]
 
 
 def answer(known: Known, zone: tzinfo | None = None) -> Answer:
-    """What the ledger and the engine's own pictures say, by the clock of ``zone``."""
+    """Build the answer from the facts in ``known``, with times in the time zone ``zone``."""
     return _Writer(known, zone).answer()
 
 
@@ -112,7 +112,8 @@ class _Writer:
     def __init__(self, known: Known, zone: tzinfo | None) -> None:
         self._known = known
         self._zone = zone
-        # Who asks for a whole day is not told one of its incidents in all its length, unless that goes on.
+        # For a question about a time range with several incidents, show one in detail only if it is
+        # still open.
         newest, *others = known.incidents or (None,)
         is_over = newest is not None and newest.closed_ms
         is_listed = known.question.aim in OF_MANY or (known.question.is_of_a_time and is_over)
@@ -135,7 +136,7 @@ class _Writer:
             Part(_HEADINGS[Aim.TO_DO], tuple(self._tasks())),
         )
         asked = _HEADINGS.get(self._known.question.aim)
-        # Whoever asks for something reads that first.
+        # Put the section that the question asks for first.
         order = sorted(parts, key=lambda part: part.heading != asked)
         first, *more = self._lead()
         lead = [first]
@@ -144,7 +145,7 @@ class _Writer:
         return Answer(tuple(lead), tuple(part for part in order if part.statements))
 
     def _in_that_time(self) -> Iterator[Statement]:
-        """Every incident that is asked about, as they came."""
+        """Yield a line for each matching incident, oldest first."""
         rows = self._known.incidents
         if len(rows) < 2 or not self._is_listed:
             return
@@ -155,7 +156,7 @@ class _Writer:
             yield self._in_short(row)
 
     def _lead(self) -> Iterator[Statement]:
-        """The answer itself, then what happened."""
+        """Yield the direct answer, followed by a summary of what happened."""
         told, question = self._told, self._known.question
         if why_not := unanswerable(question, self._known.services):
             yield Statement(why_not)
@@ -193,7 +194,7 @@ class _Writer:
         return f"When the engine last looked, {at}, automation was {'' if self._known.is_frozen else 'not '}frozen."
 
     def _of_log(self) -> Iterator[Statement]:
-        """What the log answers, in one line."""
+        """Yield the one-line answer based on the ledger."""
         told, question, rows = self._told, self._known.question, self._known.incidents
         subject = listed([*question.services, *filter(None, [question.promise])])
         if question.is_of_users:
@@ -231,7 +232,7 @@ class _Writer:
 
     @property
     def _is_of_service(self) -> bool:
-        """Whether it is asked for how long users were not served, and somebody measured it."""
+        """Whether the question asks about user-facing downtime and that downtime was measured."""
         question, told = self._known.question, self._known.told
         served, now_ms = self._known.served, self._known.now_ms
         if not (question.is_of_users and served.measured):
@@ -245,21 +246,21 @@ class _Writer:
 
     @property
     def _log_ends_ms(self) -> int:
-        """When a copied log ended though an incident was open; 0 otherwise."""
+        """The end time of a copied ledger that ends during an open incident, otherwise 0."""
         return self._known.told.log_ends_ms if self._known.told is not None else 0
 
     @property
     def _is_of_now(self) -> bool:
-        """Whether it is asked how it is, and one incident's story is no answer: none is open, or several are."""
+        """Whether the question asks for the current state while no incident or several are open."""
         question, rows = self._known.question, self._known.incidents
         if question.aim is not Aim.STATE or question.since_ms or question.incident or not rows:
             return False
         if not words_of(rows[0]).isdisjoint(question.words):
-            return False  # "Is the password fixed?" is about one of them.
+            return False  # "Is the password fixed?" refers to one specific incident.
         return bool(rows[0].closed_ms) or sum(not it.closed_ms for it in rows) > 1
 
     def _nothing(self, subject: str) -> str:
-        """What is said where no incident fits: that there was none, or that nobody watched."""
+        """Return the answer when no incident matches: none occurred, or the time was not monitored."""
         question, (from_ms, to_ms) = self._known.question, self._known.watched
         until_ms = question.until_ms or self._known.now_ms
         is_watched = 0 < from_ms < until_ms and question.since_ms < to_ms
@@ -298,13 +299,13 @@ class _Writer:
 
     def _open(self) -> Iterator[Statement]:
         if self._is_listed:
-            return  # They are told with the others.
+            return  # Open incidents are already in the full list.
         rows = [it for it in self._known.incidents if not it.closed_ms]
         for row in rows if len(rows) > 1 else ():
             since = moment(row.opened_ms, self._zone, self._known.now_ms)
             yield Statement(f"{row.title}, since {since}: {row.status}", (row.number,))
 
-    # --- the incident that is meant -----------------------------------------------------------------
+    # --- the selected incident --------------------------------------------------------------------
 
     def _why(self) -> Iterator[Statement]:
         told = self._told
@@ -326,7 +327,11 @@ class _Writer:
             )
 
     def _entry(self, kind: str, attempt: int = 0) -> str:
-        """The id of the newest entry of ``kind`` about the incident, or up to its ``attempt``; of all of it where there is none."""
+        """Return the evidence id of the incident's newest ledger entry of ``kind``.
+
+        If ``attempt`` is given, later attempts are ignored. If there is no such entry, return the
+        id of the whole incident.
+        """
         record = self._told.record if self._told is not None else ()
         begins = [place for place, row in enumerate(record) if row.kind == "attempt"]
         if 0 < attempt <= len(begins):
@@ -371,7 +376,7 @@ class _Writer:
             command = f" {task.command}" if task.command else ""
             yield Statement(f"{task.text}{command}", (self._id,))
 
-    # --- beside it ----------------------------------------------------------------------------------
+    # --- related information ----------------------------------------------------------------------
 
     @property
     def _is_fresh(self) -> bool:
@@ -407,7 +412,7 @@ class _Writer:
 
 
 def _unsaid(it: Statement, before: str) -> Statement | None:
-    """``it`` without the sentences that stand in what comes ``before``; None where that has said all of it."""
+    """Remove the sentences already in ``before`` from a statement. Return None if none remain."""
     left = [said for said in _SENTENCE.split(it.text) if said not in before]
     return Statement(" ".join(left), it.evidence) if left else None
 

@@ -1,6 +1,6 @@
-"""What a question is about: services of the fleet, an incident by its number, a time (pure).
+"""Parsing of a question into services, an incident number, a time range and an intent. No I/O.
 
-A question is matched against names that are known. Nothing in it is ever an order.
+A question is only matched against known names. It is never executed as a command.
 """
 
 import re
@@ -22,57 +22,57 @@ from engine.stream.past import PastIncident
 
 MAX_CHARACTERS = 2_000
 MAX_WORDS = 60
-"""That are read of a question: each that nobody knows is compared with all that are known."""
+"""Maximum number of words read from a question, because each unknown word is compared with all known ones."""
 MOST_UNKNOWN = 3
 _WORD = re.compile(r"(?<![\w.-])[\w.-]*\w")
 _SHORTENED = re.compile(r"(?<=\w)'(?:s|re|ve|ll|d|m|t)\b")
 _INCIDENT = re.compile(r"(?:#|\b(?:incident|vorfall)\s+#?)(\d{1,9})\b", re.IGNORECASE)
 _NOT = re.compile(r"\b(?:not|never|nobody|nicht|nie)\b|n['\u2019]t\b", re.IGNORECASE)
 SHORTEST = 3
-"""Letters of a word that tells one incident from another, at least one more."""
+"""A word must be longer than this to be used as a keyword of an incident."""
 RECENT_MS = 15 * 60_000
 NOISE = frozenset({"claimed", "unfounded"})
-"""Incidents that only one agent saw."""
+"""Statuses of incidents that only one agent reported."""
 
 
 class Aim(StrEnum):
-    """What is asked for first; everything else is told below it."""
+    """What a question mainly asks for. The answer puts this first."""
 
     TO_DO = "to do"
     DONE = "done"
     REPAIRED = "repaired"
-    """Whether something was restarted, rolled back or the like."""
+    """Whether a service was restarted, rolled back or otherwise fixed."""
     BEFORE = "before"
     CHANGE = "change"
-    """What was altered before, and whether a release or a setting is to blame."""
+    """What changed before the incident, and whether a release or a setting caused it."""
     CALLED = "called"
-    """Who was told of it, and who answered."""
+    """Who was paged and who acknowledged."""
     WHY = "why"
     LASTED = "lasted"
-    """For how long."""
+    """How long the incident lasted."""
     TIMES = "times"
-    """When it began, and when it was over."""
+    """When the incident began and ended."""
     LOST = "lost"
-    """What it cost those who use it."""
+    """The impact on users."""
     COUNT = "count"
     """How many incidents there were."""
     LIST = "list"
     """Which incidents there were."""
     MOSTLY = "mostly"
-    """Which service had most of them."""
+    """Which service caused the most incidents."""
     WORST = "worst"
     HELPED = "helped"
-    """Whether what was done did any good."""
+    """Whether the fix helped."""
     APPROVED = "approved"
     STATE = "state"
-    """Whether it is over."""
+    """Whether the incident is resolved."""
     RUNBOOK = "runbook"
     NOTED = "noted"
-    """What people wrote about it."""
+    """The notes that people wrote about the incident."""
     FROZEN = "frozen"
-    """Whether the swarm may act at all."""
+    """Whether automation is frozen."""
     LIED = "lied"
-    """Which agent was proven to have lied."""
+    """Which agent was proven to be Byzantine."""
 
 
 _AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
@@ -84,7 +84,8 @@ _AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
         (Aim.NOTED, Idea.NOTE),
         (Aim.MOSTLY, Idea.MOSTLY),
         (Aim.WORST, Idea.MOST),
-        # "Why was I called?" is about what is broken, "how long until he answered" about him.
+        # "Why was I called?" asks for the cause; "how long until they answered" asks about the
+        # page.
         (Aim.WHY, Idea.WHY, Idea.CALL),
         (Aim.CALLED, Idea.LENGTH, Idea.ACK),
         (Aim.LASTED, Idea.LENGTH),
@@ -102,7 +103,7 @@ _AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
         (Aim.APPROVED, Idea.APPROVE),
         (Aim.TO_DO, Idea.DO),
         (Aim.TO_DO, Idea.AVOID),
-        # "Why did it crash the first time?"
+        # Example: "Why did it crash the first time?"
         (Aim.WHY, Idea.WHY, Idea.EVER),
         (Aim.BEFORE, Idea.EVER),
         (Aim.CALLED, Idea.CALL),
@@ -117,7 +118,7 @@ _AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
         (Aim.DONE, Idea.DONE),
         (Aim.DONE, Idea.HOW, Idea.END),
         (Aim.REPAIRED, Idea.REPAIR),
-        # "Is it down again?", "does it work again?", "can customers pay again?"
+        # Examples: "Is it down again?", "Does it work again?", "Can customers pay again?"
         (Aim.STATE, Idea.IS, Idea.BEFORE),
         (Aim.STATE, Idea.WELL, Idea.BEFORE),
         (Aim.STATE, Idea.PEOPLE, Idea.BEFORE),
@@ -134,15 +135,18 @@ _AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
         (Aim.STATE, Idea.IS),
     )
 )
-"""The first whose ideas are all in a question is meant."""
+"""Pairs of an intent and its required concepts.
+
+The first pair whose concepts are all in the question wins.
+"""
 OF_ALL = frozenset({None, Aim.STATE, Aim.DONE})
-"""What is asked of every incident of a time."""
+"""Intents that apply to every incident in a time range."""
 OF_DEEDS = frozenset({Aim.HELPED, Aim.APPROVED, Aim.REPAIRED})
-"""What is asked of incidents about which something was done."""
+"""Intents that apply only to incidents in which an action was taken."""
 OF_MANY = frozenset({Aim.COUNT, Aim.LIST, Aim.MOSTLY})
-"""What no single incident answers."""
+"""Intents whose answer covers several incidents."""
 _OF_WHO_FEELS = frozenset({None, Aim.WHY, Aim.STATE, Aim.LASTED, Aim.TIMES, Aim.LOST})
-"""What is asked for users where a service is named that they use themselves."""
+"""Intents that are treated as questions about user impact if the named services are user-facing."""
 _PAST = frozenset(
     [
         "was",
@@ -188,52 +192,58 @@ _PRESENT = frozenset(
     ]
 )
 _PAST_FORM = re.compile(r"\w{3,}[^e]ed")
-"""``failed``; ``need`` is none. Beside a word of the present it tells nothing: ``is it fixed?``."""
+"""Matches past forms such as ``failed``, but not ``need``.
+
+A present-tense word overrides it, as in ``is it fixed?``.
+"""
 
 
 class Question(msgspec.Struct, frozen=True):
-    """What somebody wants to know."""
+    """A user's question, parsed into its subject, time range and intent."""
 
     text: str = ""
     services: tuple[str, ...] = ()
-    """Those that it names."""
+    """The services that the question names."""
     promise: str = ""
-    """What the fleet promises its users, where it names that: whatever breaks may hurt it."""
+    """The subject of the fleet's SLO, if the question names it.
+
+    A failure of any service may affect it.
+    """
     incident: str = ""
-    """An incident's number."""
+    """The incident number, if the question gives one."""
     since_ms: int = 0
-    """Unix milliseconds; 0 where it names no time."""
+    """Start of the time range in Unix milliseconds, or 0 if the question names no time."""
     aim: Aim | None = None
     until_ms: int = 0
-    """When the time that it names was over; 0 where it goes on."""
+    """End of the time range, or 0 if it extends to the present."""
     when: str = ""
-    """That time, as an answer calls it."""
+    """The time range as worded in an answer."""
     unknown: tuple[str, ...] = ()
-    """Words that stand for nothing that a log of incidents has."""
+    """The words of the question that were not recognized."""
     is_of_future: bool = False
     is_of_money: bool = False
     is_foreign: bool = False
-    """Whether it is about something else than incidents, or about a service that is not there."""
+    """Whether the question is unrelated to incidents or names a service that does not exist."""
     words: tuple[str, ...] = ()
-    """Which words of it incidents are told in."""
+    """The words of the question that also occur in incident descriptions."""
     is_of_open: bool = False
-    """Whether it counts only what is not over."""
+    """Whether the question counts only open incidents."""
     at_ms: int = 0
-    """The moment around which it asks; 0 where it names none."""
+    """The point in time that the question asks about, or 0 if it names none."""
     is_of_users: bool = False
-    """Whether it is about what users felt."""
+    """Whether the question is about user impact."""
     is_of_now: bool = False
-    """Whether it asks how things are, not how they were."""
+    """Whether the question is about the present rather than the past."""
     beneath: tuple[str, ...] = ()
-    """What the named services rely on: while that is broken, they are."""
+    """The dependencies of the named services. A failing dependency also affects those services."""
     is_of_first: bool = False
-    """Whether it means the oldest incident that fits, not the newest."""
+    """Whether the question refers to the oldest matching incident rather than the newest."""
     is_of_repair: bool = False
-    """Whether it is about a restart, a rollback or the like that there was: "why was it restarted?"."""
+    """Whether the question is about a past fix, as in "why was it restarted?"."""
 
     @property
     def is_of_a_time(self) -> bool:
-        """Whether it asks for all that happened then, and for nothing in particular."""
+        """Whether the question asks for everything that happened in a time range."""
         named = self.services or self.promise or self.incident
         return bool(self.since_ms and not named and self.aim in OF_ALL)
 
@@ -250,17 +260,18 @@ def understand(
     releases: Mapping[str, Live] = _NONE,
     groups: Mapping[str, Collection[str]] = _NO_GROUPS,
 ) -> Question:
-    """What ``text`` asks of ``fleet``; ``now`` has the zone that "yesterday" is meant in.
+    """Parse the question ``text`` about ``fleet``, resolving times in the time zone of ``now``.
 
-    ``told`` are the words that incidents are told in: whoever says one may mean such an incident. Whoever names
-    one of ``releases`` means the services that have run it, since then. Whoever names one of ``groups`` means its
-    services, and what users felt if they use one of them.
+    ``told`` contains the keywords of past incidents; using one may refer to such an incident. A
+    name in ``releases`` refers to the services that ran that release, from the time it went live. A
+    name in ``groups`` refers to that group's services, or to user impact if one of them is
+    user-facing.
     """
     text = text[:MAX_CHARACTERS]
     number = _INCIDENT.search(text)
     plain = _SHORTENED.sub("", plain_word(_INCIDENT.sub(" incident ", text)))
     named = [it for it in _WORD.findall(plain) if it in releases]
-    # Before times are looked for: 2.4.10 is a day, too.
+    # Remove release names before parsing times, because 2.4.10 is also a valid date.
     plain = _WORD.sub(lambda it: "it" if it[0] in releases else it[0], plain)
     span = span_in(plain, now)
     if named and not span.since_ms:
@@ -271,7 +282,7 @@ def understand(
     ideas: set[Idea] = set()
     found = {service for it in named for service in releases[it].services}
     if len(found) == len(fleet.service):
-        found.clear()  # The release of all of them tells nothing apart.
+        found.clear()  # A release shared by all services does not narrow the question.
     unknown: list[str] = []
     heard: list[str] = []
     place = 0
@@ -337,21 +348,24 @@ def understand(
 def _is_of_users(
     ideas: set[Idea], aim: Aim | None, services: Collection[str], promise: str, used: set[str]
 ) -> bool:
-    """Whether what users felt is meant; "how many customers were hit by payments?" is about payments."""
+    """Check whether the question is about user impact in general.
+
+    "How many customers were hit by payments?" is about the payments service instead.
+    """
     if services:
         return aim in _OF_WHO_FEELS and Idea.REPAIR not in ideas and used.issuperset(services)
     return bool(promise) or not ideas.isdisjoint({Idea.SITE, Idea.PEOPLE})
 
 
 def _is_present(words: Sequence[str]) -> bool:
-    """Whether a question in these words asks how things are."""
+    """Check whether the question is in the present tense."""
     if not _PAST.isdisjoint(words):
         return False
     return not _PRESENT.isdisjoint(words) or not any(map(_PAST_FORM.fullmatch, words))
 
 
 class _Names:
-    """The names that a question may mean."""
+    """Matcher for the names in a question: services, aliases, groups and the SLO's subject."""
 
     def __init__(self, fleet: Manifest, groups: Mapping[str, Collection[str]]) -> None:
         known: dict[str, tuple[str, ...]] = {it.name: it.aliases for it in fleet.service}
@@ -361,13 +375,13 @@ class _Names:
         self._spellings = Spellings(listed)
         self._groups, self._fleet = groups, fleet.name
         self.used = fronts(fleet)
-        """Services that users ask themselves."""
+        """The user-facing services."""
         self._plain = {plain_word(it): name for name, more in listed for it in (name, *more)}
 
     def group(self, word: str) -> tuple[Idea, set[str]] | None:
-        """What a namespace, a project or the fleet's own name stands for; None where ``word`` is no such name.
+        """Resolve the name of a namespace, a project or the fleet. Return None for other words.
 
-        That is all that users use, where they use one of its services; else those services.
+        A group with a user-facing service refers to the whole site. Any other group refers to its services.
         """
         if word != self._fleet and word not in self._groups:
             return None
@@ -376,22 +390,25 @@ class _Names:
         return (Idea.SITE, set()) if is_site else (Idea.PART, group)
 
     def match(self, word: str, before: str, after: Sequence[str]) -> str:
-        """Which one ``word`` is; "any orders" and "orders lost" are things, and no service."""
+        """Return the name that ``word`` refers to, or an empty string.
+
+        In "any orders" and "orders lost", "orders" is an ordinary noun and not a service.
+        """
         if word.endswith("s") and (before in _COUNTED or not _LOST.isdisjoint((before, *after))):
             return ""
         return self._spellings.match(word) or self._plain.get(word, "")
 
     def beside(self, word: str) -> set[Idea]:
-        """What ``word``, which is a name, means too: where "customers" are promised something, they are people."""
+        """Return the extra concepts of a name: an SLO subject such as "customers" also means users."""
         is_people = word == self.subject and idea_of(word) is Idea.PEOPLE
         return {Idea.PEOPLE} if is_people else set()
 
     def has(self, word: str) -> bool:
-        """Whether ``word`` is one of them."""
+        """Check whether ``word`` is a known name."""
         return word in self._plain
 
     def like(self, word: str) -> str:
-        """Which one ``word`` is, if it is misspelt."""
+        """Return the known name that ``word`` is a misspelling of, or an empty string."""
         return self._plain.get(closest(word, list(self._plain)), "")
 
 
@@ -413,20 +430,20 @@ _ASIDE = frozenset(
         Idea.DO,
     }
 )
-"""What is asked about anything, not only about incidents."""
+"""Concepts that occur in questions on any topic, not only on incidents."""
 _OF_ANYTHING = frozenset({Idea.EVERY, Idea.FILLER, Idea.THING, Idea.IS, Idea.COUNT})
-"""Asks for nothing at all, unless a name or a time stands beside it."""
+"""Concepts that do not form a question unless a name or a time accompanies them."""
 
 
 def _is_foreign(ideas: set[Idea], is_named: bool, is_timed: bool, has_unknown: bool) -> bool:
-    """Whether a question is about nothing that a log of incidents has."""
+    """Check whether a question is unrelated to the incident history."""
     if is_named:
         return has_unknown and ideas <= _ASIDE
     return has_unknown or (not is_timed and ideas <= _OF_ANYTHING)
 
 
 def moment(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
-    """A time as somebody would say it at ``now_ms``: without its day where that is today's."""
+    """Format a time, omitting the date if it is the same day as ``now_ms``."""
     at, now = (datetime.fromtimestamp(it / 1_000, zone) for it in (at_ms, now_ms))
     return f"{at:%H:%M:%S}" if at.date() == now.date() else f"{at:%Y-%m-%d %H:%M}"
 
@@ -437,11 +454,13 @@ def about(
     now_ms: int = 0,
     felt: Collection[str] | None = None,
 ) -> list[PastIncident]:
-    """The incidents that ``question`` may mean: open ones, those that a named service caused, the newest.
+    """Return the incidents that ``question`` may refer to, best match first.
 
-    What went away before anybody knew why comes after what was found out shortly before it. Where the worst is
-    asked for, the longest comes first, and where a moment is named, what was open then or is nearest to it; those that
-    are open have lasted until ``now_ms``. Who asks for users means those whose keys are ``felt``, where that is known.
+    Open incidents come first, then those caused by a named service, then the newest. An incident
+    that ended without a diagnosis ranks below a diagnosed one from shortly before. If the question
+    asks for the worst, the longest comes first; open incidents count until ``now_ms``. If it names
+    a point in time, the incident nearest to that time comes first. A question about users matches
+    only the incident keys in ``felt``, if given.
     """
     if not question.is_of_users or question.incident:
         felt = None
@@ -454,9 +473,9 @@ def about(
         said = words_of(row) if question.words else ()
         is_known = not row.is_vague and row.opened_ms >= recent_ms
         other = bool(named) and row.service not in named
-        # "Did it help?" is about the last time that something was done.
+        # "Did it help?" refers to the last incident in which an action was taken.
         is_idle = question.aim in OF_DEEDS and not row.repair
-        # "Why was it restarted?" is about one in which it was, unless one is open.
+        # "Why was it restarted?" refers to an incident with a restart, unless another one is open.
         was_not = question.is_of_repair and not _has_repaired(row, named)
         is_idle = is_idle or (question.aim is Aim.NOTED and not row.noted)
         heard = sum(it in said for it in question.words)
@@ -472,13 +491,13 @@ def about(
 
 
 def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
-    """Whether something was done to one of ``services``; to any, where none is named."""
+    """Check whether the incident's fix touched one of ``services``, or any service if empty."""
     said = _WORD.findall(row.repair)
     return any(it in services for it in said) if services else bool(said)
 
 
 def words_of(row: PastIncident) -> set[str]:
-    """The words that ``row`` is told in, and not every sentence."""
+    """Return the keywords of an incident's description, without stop words and short words."""
     said = " ".join((row.title, *row.words))
     found = _WORD.findall(plain_word(said))
     return {it for it in found if len(it) > SHORTEST and not is_filler(it)}
@@ -487,9 +506,11 @@ def words_of(row: PastIncident) -> set[str]:
 def alike(
     row: PastIncident | None, rows: Sequence[PastIncident], by_words: Collection[str] = ()
 ) -> tuple[PastIncident, ...]:
-    """Incidents before ``row`` of the same service, the same kind of fault first; then others of that kind.
+    """Return the closed incidents before ``row`` that are similar to it.
 
-    Those others are told by their keys in ``by_words``: the library found them.
+    Incidents of the same service come first, starting with the same fault kind. They are followed
+    by incidents of that fault kind whose keys are in ``by_words``, the results of the keyword
+    search.
     """
     if row is None or not row.service:
         return ()
@@ -507,7 +528,11 @@ def alike(
 def precedents(
     question: Question, row: PastIncident | None, before: Sequence[PastIncident]
 ) -> tuple[PastIncident, ...]:
-    """Those of ``before`` that an answer names: what helped against another fault misleads, unless it is asked for."""
+    """Select the earlier incidents to mention in an answer.
+
+    Unless the question asks about earlier incidents, only those with the same cause are kept,
+    because the fix for a different fault would mislead.
+    """
     if row is None or question.aim is Aim.BEFORE:
         return tuple(before)
     return tuple(it for it in before if (it.kind, it.told) == (row.kind, row.told))

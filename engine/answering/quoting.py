@@ -1,4 +1,4 @@
-"""Runbooks and foreign tools' answers as evidence: bounded, and by ids that open them (pure)."""
+"""Size-limited quotes from runbooks and external tool results, with evidence ids. No I/O."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -15,24 +15,25 @@ from engine.stream.past import PastIncident
 
 MOST_RUNBOOKS = 2
 MOST_CHARACTERS = 2_500
-"""Of one quote; its id opens all of it."""
+"""Maximum length of one quote. Its evidence id opens the full text."""
 BEFORE = 400
-"""Characters that are kept before the place that fits best."""
+"""Number of characters included before the best-matching passage."""
 FEW = 3
-"""Words by which that place is found."""
+"""Number of words from the excerpt that are used to locate it in the full text."""
 
 
 def sought_for(question: Question, row: PastIncident | None) -> Sought:
-    """What the library is asked for: what helps with the incident in ``row``, or with the question itself."""
+    """Return the runbook search query for the incident ``row``, or else for the question text."""
     if row is not None:
         return question_for(row)
     return Sought(question.text, next(iter(question.services), ""))
 
 
 def fitting(found: Iterable[Found], service: str, said: str) -> list[Found]:
-    """Of the runbooks in ``found`` the best that are about ``service``, or have what is ``said`` in their title.
+    """Return the best runbooks that cover ``service`` or share a title word with the query.
 
-    At 3 a.m. a wrong one is worse than none.
+    The query is ``said`` and the service name. The filter is strict because a wrong runbook is
+    worse than none during an incident.
     """
     wanted = {*words_of(said), *words_of(service)}
     chosen = (
@@ -45,7 +46,7 @@ def fitting(found: Iterable[Found], service: str, said: str) -> list[Found]:
 
 
 def of_runbooks(found: Iterable[Found]) -> Iterator[Quote]:
-    """A quote of each runbook: the part of it that fits."""
+    """Yield a quote of the matching part of each runbook."""
     for it in found:
         entry = it.entry
         text = _around(entry.text, it.excerpt)
@@ -53,7 +54,7 @@ def of_runbooks(found: Iterable[Found]) -> Iterator[Quote]:
 
 
 def of_tools(answers: Sequence[Told], at_ms: int) -> Iterator[Quote]:
-    """A quote of each tool that answered at ``at_ms``; the one that did not has nothing to say."""
+    """Yield a quote of each non-empty tool result, with an evidence id for the time ``at_ms``."""
     for it in answers:
         if it.lines:
             text = "\n".join(it.lines)[:MOST_CHARACTERS]
@@ -61,7 +62,7 @@ def of_tools(answers: Sequence[Told], at_ms: int) -> Iterator[Quote]:
 
 
 def _around(text: str, excerpt: str) -> str:
-    """``text`` from shortly before the words of ``excerpt`` on."""
+    """Return a size-limited part of ``text`` that starts shortly before ``excerpt``."""
     if len(text) <= MOST_CHARACTERS:
         return text
     words = excerpt.strip("… ").split()[:FEW]

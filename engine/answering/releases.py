@@ -1,4 +1,4 @@
-"""The releases that questions may name, and since when each of them is live (pure)."""
+"""The release names that a question may use, and when each release went live. No I/O."""
 
 import re
 from collections.abc import Iterable
@@ -10,23 +10,27 @@ from engine.projection.report import Run
 __all__ = ["Live", "releases_in"]
 
 _NAME = re.compile(r"(?=.*\d)(?=.*\D).{3,}")
-"""``2.4.1``, ``v17``, ``4f3efd4``; a mere number or word may mean anything else in a question."""
+"""Matches names such as ``2.4.1``, ``v17`` and ``4f3efd4``.
+
+A plain number or word is too ambiguous in a question.
+"""
 
 
 class Live(NamedTuple):
-    """Where a release went live, and when first."""
+    """The services that ran a release, and the time when it first went live."""
 
     services: frozenset[str]
     since_ms: int
 
 
 def releases_in(runs: Iterable[Run]) -> dict[str, Live]:
-    """Each release in ``runs``, which are in order, by every plain name that people have for it.
+    """Index the releases in ``runs`` (oldest first) by each normalized name a user may type.
 
-    The tag of its image is one, with and without a ``v``: ``v2.4.1`` is ``shop/payments:2.4.1@sha256:…``.
+    The names include the image tag with and without a ``v``, so ``v2.4.1`` matches
+    ``shop/payments:2.4.1@sha256:…``.
     """
     first: dict[tuple[str, str], int] = {}
-    for run in runs:  # Most are restarts.
+    for run in runs:  # Most entries are restarts of the same release.
         first.setdefault((run.service, run.release), run.seen_ms)
     found: dict[str, Live] = {}
     for (service, release), seen_ms in first.items():

@@ -1,4 +1,4 @@
-"""Puts a language model's words in the place of ours, once they have passed their checks (pure)."""
+"""Merging of validated LLM text into a built-in answer or a postmortem. No I/O."""
 
 from engine.answering.answer import Answer, Part, Statement
 from engine.postmortem.plain import markdown
@@ -8,7 +8,7 @@ from engine.scribe.order import Written
 
 
 def rewritten(answer: Answer, written: Written) -> Answer:
-    """``answer`` with the model's words below our own first line, and our facts below them."""
+    """Return ``answer`` with the LLM's text between the built-in first line and the sections."""
     ours = first_line(answer)
     told = [Statement(it.text, it.evidence) for it in written.sentences]
     lead = (*answer.lead[:1], *(it for it in told if it.text != ours))
@@ -19,18 +19,18 @@ def rewritten(answer: Answer, written: Written) -> Answer:
 
 
 def first_line(answer: Answer) -> str:
-    """What stays, whoever writes the rest."""
+    """Return the answer's first line, which is kept even if an LLM writes the rest."""
     return answer.lead[0].text if answer.lead else ""
 
 
 def signature(written: Written) -> str:
-    """Who wrote it, and for how much."""
+    """Return the line that names the LLM that wrote the text and its cost."""
     cost = f"{written.cost_usd:.4f} dollars" if written.cost_usd else "free"
     return f"written by {short_name(written.model)}, {cost}; --no-model gives our own words"
 
 
 def with_story(written: Written) -> str:
-    """The template of a postmortem in Markdown that has the model's story below the summary."""
+    """Return the Markdown postmortem template with the LLM's narrative below the summary."""
     said = " ".join(f"{it.text} ({', '.join(it.evidence)})" for it in written.sentences)
     drafted = f"Drafted by {short_name(written.model)} from the evidence in brackets; read it before you pass it on."
     story = "\n\n".join([markdown(said), *map(markdown, written.marks), f"*{markdown(drafted)}*"])

@@ -1,4 +1,4 @@
-"""What is not as it was some minutes before, out of the engine's own pictures (pure)."""
+"""Detection of services that behave differently than a few minutes ago. No I/O."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from statistics import median
@@ -8,33 +8,33 @@ import msgspec
 from engine.stream.state import Health, ScreenState, ServiceRow
 
 NOW_MS = 10_000
-"""What counts as now."""
+"""Length of the window that counts as the present."""
 SPAN_MS = 360_000
-"""What it is compared with, and itself."""
+"""Length of the state history used for the comparison, including the current window."""
 LEAST_ERRORS = 0.02
 LEAST_SLOWER_MS = 20.0
 FACTOR = 2.0
-"""So much slower, busier or quieter than before stands out."""
+"""Factor by which latency must rise, or traffic rise or fall, to be reported."""
 LEAST_RATE = 1.0
 
 
 class Oddity(msgspec.Struct, frozen=True):
-    """One service that is not as it was."""
+    """A description of one service's state or abnormal behavior at a point in time."""
 
     service: str
     at_ms: int
     text: str
     note: str = ""
-    """What its orchestrator said: words of others."""
+    """The message from the service's orchestrator (untrusted text)."""
 
     @property
     def in_words(self) -> str:
-        """All of it."""
+        """The description followed by the orchestrator's message, if any."""
         return f"{self.text}: {self.note}" if self.note else self.text
 
 
 def standing_out(states: Sequence[ScreenState]) -> Iterator[Oddity]:
-    """Everything that stands out in the newest of ``states``, which are in order; broken services first."""
+    """Yield the abnormal services in the last of ``states`` (oldest first), failed ones first."""
     if not states:
         return
     newest = states[-1]
@@ -58,13 +58,13 @@ def standing_out(states: Sequence[ScreenState]) -> Iterator[Oddity]:
 
 
 def as_seen(state: ScreenState, names: Iterable[str]) -> Iterator[Oddity]:
-    """How each of the services ``names`` is, odd or not."""
+    """Yield the state of each service in ``names``, whether normal or not."""
     for row in (state.services[name] for name in names if name in state.services):
         if row.health is Health.UNKNOWN:
             text = f"nothing tells how {row.name} is"
         else:
             took = row.p95_ms or row.mean_ms
-            # Of a database nobody may count requests; then its health is all that is known.
+            # A database may have no request metrics; then only its health is known.
             asked = (
                 f": {row.rate:.0f} requests a second, {100 * row.errors:.0f} % fail, "
                 f"{took:.0f} ms to answer"

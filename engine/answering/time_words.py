@@ -1,4 +1,4 @@
-"""Times that are written in words, in digits: ``in the last ten minutes``, ``since half past three`` (pure)."""
+"""Conversion of spelled-out times, such as ``ten minutes`` or ``half past three``, to digits."""
 
 import re
 
@@ -27,14 +27,14 @@ _NUMBERS = {
     )
     for name in names.split()
 }
-"""A few minutes are five."""
+"""Values of English and German number words. "A few" and "several" count as five."""
 _NUMBER = "|".join(_NUMBERS)
 _HOURS = "|".join(name for name, number in _NUMBERS.items() if 1 < number <= 12)
 _COUNTED = re.compile(
     rf"(?<![\w.-])(?:(?:an?|ein)\s)?(?P<ten>(?:twenty|thirty|forty|fifty)[\s-])?(?P<number>{_NUMBER})(?:\sof)?[\s-]"
     r"(?=(?:min|hour|day|week|stunde|tag|woche)[a-z]*(?![\w-])|(?:o'clock|uhr|am|pm)(?![\w-]))"
 )
-"""``a couple of hours``, ``twenty-five minutes``, ``three o'clock``."""
+"""Matches phrases such as ``a couple of hours``, ``twenty-five minutes`` and ``three o'clock``."""
 _AT = re.compile(
     r"(?<![\w.-])(?P<before>(?:at|around|since|past|to|between|and|after|before|seit|gegen|um|zwischen|und|halb|nach|vor)\s)"
     rf"(?P<number>{_HOURS})(?=\s*(?:[^\w\s-]|$)|\s(?:and|und|past|to|nach|vor|yesterday|today|on|gestern|heute)\b)"
@@ -55,7 +55,7 @@ _MINUTES = {"half": 30, "halb": 30, "quarter": 15, "viertel": 15}
 
 
 def in_digits(text: str) -> str:
-    """``text``, which has neither capitals nor accents, with its times as a clock would show them."""
+    """Replace the spelled-out times in ``text`` (lower case, no accents) with digits."""
     for pattern, said in _PARTS_OF_HOURS:
         text = pattern.sub(said, text)
     text = _COUNTED.sub(_count, text)
@@ -69,7 +69,7 @@ def _count(found: re.Match[str]) -> str:
 
 
 def _clock(found: re.Match[str]) -> str:
-    """``half past 3`` is 3:30, ``quarter to 4`` 3:45, and the German ``halb 4`` 3:30."""
+    """Convert ``half past 3`` to 3:30, ``quarter to 4`` to 3:45, and German ``halb 4`` to 3:30."""
     part, how, hour = found["part"], found["how"].strip(), int(found["hour"])
     minutes = _MINUTES.get(part) or int(part)
     is_before = how in ("to", "vor") or part == "halb"

@@ -1,4 +1,4 @@
-"""What users felt, and whose fault that may have been (pure)."""
+"""User-facing outages and the incidents that may have caused them. No I/O."""
 
 from collections.abc import Iterable, Sequence
 
@@ -15,16 +15,16 @@ from engine.vocabulary import ServiceName
 
 FOREVER_MS = 1 << 62
 FRESH_MS = 60_000
-"""A picture that is no older shows how it is now."""
+"""Maximum age of a state snapshot that still counts as current."""
 
 
 class Served(msgspec.Struct, frozen=True):
-    """How users fared, as far as anybody measured it."""
+    """The periods in which user requests failed, and the periods that were measured."""
 
     bad: tuple[Bad, ...] = ()
-    """From when to when requests of theirs failed, the oldest first; the last ends with 0 while they still do."""
+    """Start and end of each outage, oldest first. The end is 0 if the outage is ongoing."""
     measured: tuple[Bad, ...] = ()
-    """Of which times that is known."""
+    """Start and end of each period for which measurements exist."""
 
     def knows(self, row: PastIncident, now_ms: int) -> bool:
         """Check whether failures were measured during ``row``, or measurements cover all of it."""
@@ -41,7 +41,7 @@ class Served(msgspec.Struct, frozen=True):
         )
 
     def with_probes(self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]) -> "Served":
-        """Return this with the probe results that the ledger has for ``incidents`` added."""
+        """Return a copy that includes the probe results recorded in the ledger for ``incidents``."""
         spans = (bad for _, probes in incidents for bad in probes.bad)
         covered = ((it.opened_ms, it.closed_ms) for it, probes in incidents if probes.is_complete)
         new = [
@@ -54,7 +54,7 @@ class Served(msgspec.Struct, frozen=True):
         return Served(_merged((*self.bad, *new)), _merged((*self.measured, *new, *covered)))
 
     def within(self, since_ms: int, until_ms: int) -> "Served":
-        """The part of it that lies between two moments; 0 stands for no end."""
+        """Return a copy limited to a time range. An ``until_ms`` of 0 means no upper limit."""
         end_ms = until_ms or FOREVER_MS
 
         def cut(spans: Iterable[Bad]) -> tuple[Bad, ...]:
@@ -79,7 +79,10 @@ def _merged(spans: Iterable[Bad]) -> tuple[Bad, ...]:
 
 
 def served_in(states: Iterable[ScreenState], now_ms: int) -> Served:
-    """What pictures, which are in order, show of it; what still fails in one of ``now_ms`` goes on."""
+    """Compute user-facing availability from state snapshots, given oldest first.
+
+    An outage counts as ongoing if it reaches the last snapshot and that snapshot is recent.
+    """
     bad: list[Bad] = []
     measured: list[Bad] = []
     last_ms = 0
@@ -100,7 +103,7 @@ def served_in(states: Iterable[ScreenState], now_ms: int) -> Served:
 
 
 def with_links(fleet: Manifest, links: Iterable[LinkRow]) -> Manifest:
-    """``fleet`` with the calls that an engine saw, beside those that it was founded with."""
+    """Return ``fleet`` with the observed service calls added to its initial call graph."""
     known = {(it.caller, it.callee) for it in fleet.call}
     seen = [
         CallSpec(it.caller, ServiceName(it.callee))
@@ -111,13 +114,13 @@ def with_links(fleet: Manifest, links: Iterable[LinkRow]) -> Manifest:
 
 
 def fronts(fleet: Manifest) -> set[str]:
-    """The services that users ask themselves."""
+    """Return the services that users call directly."""
     asked = {it.callee for it in fleet.call if fleet.spec(it.caller) is None}
     return asked | {it.service for it in fleet.promises if it.service}
 
 
 def beneath(fleet: Manifest, services: Iterable[str]) -> set[str]:
-    """What ``services`` rely on, directly or through others."""
+    """Return the direct and indirect dependencies of ``services``."""
     tops = set(services)
     return {it.name for it in fleet.service if not tops.isdisjoint(fleet.callers_of(it.name))}
 
@@ -125,14 +128,14 @@ def beneath(fleet: Manifest, services: Iterable[str]) -> set[str]:
 def felt_by_users(
     rows: Sequence[PastIncident], served: Served, fleet: Manifest, now_ms: int
 ) -> frozenset[str]:
-    """The keys of those of ``rows`` that users felt, or may have felt where nobody measured it."""
+    """Return the keys of the incidents that affected users, or may have if nothing was measured."""
     first = fronts(fleet)
     serving = first | beneath(fleet, first) if first else {it.name for it in fleet.service}
     outside = {it.caller for it in fleet.call if fleet.spec(it.caller) is None}
 
     def felt(row: PastIncident) -> bool:
         if not outside.isdisjoint(row.services):
-            return True  # Requests of theirs are what was seen.
+            return True  # The incident was detected on user requests.
         spec = fleet.spec(row.service)
         if spec is not None and (spec.job or row.service not in serving):
             return False
@@ -142,7 +145,7 @@ def felt_by_users(
 
 
 def _meet(spans: Iterable[Bad], row: PastIncident, now_ms: int) -> bool:
-    """Whether any of ``spans`` has a moment in common with ``row``."""
+    """Check whether any of ``spans`` overlaps the incident ``row`` in time."""
     ends_ms = row.closed_ms or now_ms
     return any(
         began <= ends_ms and (ended or FOREVER_MS) >= row.opened_ms for began, ended in spans
@@ -150,7 +153,10 @@ def _meet(spans: Iterable[Bad], row: PastIncident, now_ms: int) -> bool:
 
 
 def to_blame(bad: Bad, rows: Iterable[PastIncident], now_ms: int) -> PastIncident | None:
-    """Which of ``rows`` explains best why users were not served then: a known cause, for the longest time."""
+    """Return the incident that best explains the outage ``bad``, or None.
+
+    Incidents with a known cause are preferred, then the one with the longest overlap.
+    """
 
     def shared_ms(row: PastIncident) -> int:
         return min(bad[1] or now_ms, row.closed_ms or now_ms) - max(bad[0], row.opened_ms)

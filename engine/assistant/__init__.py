@@ -1,4 +1,5 @@
-"""What a user's own assistant may ask: ``offers`` says in which form, ``looking`` reads what a run keeps.
+"""The read-only MCP tools that Incident Commander offers to a user's AI assistant.
 
-Everything here reads, and nothing changes anything. ``engine.mcp.server`` speaks the protocol.
+``engine.assistant.offers`` defines the tools, ``engine.assistant.looking`` reads their data from
+the data directory, and ``engine.mcp.server`` implements the protocol.
 """

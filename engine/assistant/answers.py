@@ -1,4 +1,4 @@
-"""Parts of what is known, in lines for an assistant (pure)."""
+"""Text formatting of the MCP tools' results. No I/O."""
 
 from collections.abc import Iterator
 
@@ -20,7 +20,7 @@ _MAY_ACT = frozenset(
 
 
 def evidence_of(told: Postmortem) -> list[str]:
-    """What the agents suspected, what speaks for it and against the others."""
+    """Return lines that list an incident's suspected and ruled-out causes with their evidence."""
     cause = told.cause
     lines = [f"{told.incident}, {told.status}: {told.summary}"]
     if cause.suspect is None:
@@ -46,7 +46,7 @@ def _suspect(it: Suspect, how: str) -> Iterator[str]:
 
 
 def commands_for(told: Postmortem) -> list[str]:
-    """What an operator may type: nothing here does it for him."""
+    """Return the commands that an operator could run for an incident. Nothing is executed."""
     lines = [f"{told.incident}, {told.status}. Only a person may run these, after reading them:"]
     plan = told.tries[-1] if told.tries else None
     suspect = told.cause.suspect
@@ -71,7 +71,7 @@ def commands_for(told: Postmortem) -> list[str]:
 
 
 def state_in_words(state: ScreenState) -> list[str]:
-    """How every service is, the broken ones first."""
+    """Return one line for the state of each service, failed services first."""
     lines = [f"notice: {it}" for it in state.notices]
     order = list(Health)
     rows = sorted(state.services.values(), key=lambda row: (-order.index(row.health), row.name))

@@ -1,4 +1,4 @@
-"""What an assistant is told when it asks: read anew each time, from files that a run keeps."""
+"""Implementation of the MCP tools. Each call reads the current files in the data directory."""
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager
@@ -30,21 +30,27 @@ from engine.telemetry.redaction import redact
 
 S = TypeVar("S", bound=msgspec.Struct)
 LIVE_MS = 15_000
-"""An engine that showed nothing for so long does not run."""
+"""The engine is considered stopped if it has stored no state snapshot for this long."""
 WIDTH = 160
 MOST_NAMED = 50
-"""Services in an answer about a name that none has."""
+"""Maximum number of services listed in the error for an unknown service name."""
 
 
 class Looking:
-    """Answers for the run whose ledger ``ledger`` finds; one may begin later than the assistant."""
+    """MCP tool backend that reads an instance's ledger.
+
+    The instance may start after the assistant.
+    """
 
     def __init__(self, ledger: Callable[[], Path]) -> None:
-        """Ask ``ledger`` before each answer; it raises ``Malformed`` while there is none."""
+        """Store ``ledger``, a function that is called on each request to locate the ledger.
+
+        The function raises ``Malformed`` if there is no ledger yet.
+        """
         self._ledger = ledger
 
     def ask(self, question: str) -> Answered:
-        """The answer to a question in plain words, or what stands behind a piece of evidence; no model is asked."""
+        """Answer a natural-language question, or open an evidence id. No LLM is used."""
         named = parse(question)
         with closing(Library(self._ledger())) as library:
             if named is not None and not named.is_incident:
@@ -57,7 +63,7 @@ class Looking:
         return Answered(_safe(in_words(found, WIDTH).splitlines()), _clean(found))
 
     def incidents(self, wanted: Wanted, most: int) -> Answered:
-        """The newest incidents that are ``wanted``, a line each."""
+        """List the newest incidents that match ``wanted``, one per line."""
         with self._past() as past:
             _check_service(past, wanted.service)
             rows = [it for it in past.all() if is_real(it) and wanted.fits(it)]
@@ -68,23 +74,23 @@ class Looking:
         return Answered(_safe([*map(_line, rows[:most]), *more]), values)
 
     def story(self, incident: str) -> str:
-        """The whole postmortem of one."""
+        """Return the full postmortem of an incident."""
         with self._past() as past:
             told = past.postmortem(chosen(past.all(), incident).key)
         return _safe(write(told, Format.TEXT, UTC, width=WIDTH).splitlines())
 
     def evidence(self, incident: str) -> str:
-        """Why its cause was suspected, and what was ruled out."""
+        """Return the evidence for an incident's suspected cause, and the causes ruled out."""
         with self._past() as past:
             return _safe(evidence_of(past.postmortem(chosen(past.all(), incident).key)))
 
     def commands(self, incident: str) -> str:
-        """What an operator may type about it."""
+        """Return the commands that an operator could run for an incident."""
         with self._past() as past:
             return _safe(commands_for(past.postmortem(chosen(past.all(), incident).key)))
 
     def fleet(self) -> str:
-        """How every service is now."""
+        """Return the open incidents and the current state of every service."""
         now_ms = SystemClock().unix_ms()
         sightings = self._ledger().with_name(SIGHTINGS)
         seen = read_between(sightings, now_ms - LIVE_MS, now_ms) if sightings.is_file() else []
@@ -92,12 +98,12 @@ class Looking:
             raise Malformed(
                 "no engine runs, so nobody knows how the fleet is now; start: main.py engine"
             )
-        # These pictures leave out what the ledger has.
+        # State snapshots omit the incidents, which are in the ledger.
         waiting = [f"open: {_line(it)}" for it in self.newest() if not it.closed_ms]
         return _safe([*waiting, *state_in_words(seen[-1])])
 
     def runbooks(self, question: Question) -> Answered:
-        """Runbooks that fit, the best one whole; beside them what happened before."""
+        """Search runbooks and past incidents. The best runbook is returned in full."""
         ledger = self._ledger()
         with self._past() as past:
             _check_service(past, question.service)
@@ -118,7 +124,7 @@ class Looking:
             library.close()
 
     def newest(self) -> Sequence[PastIncident]:
-        """Incidents, the newest first."""
+        """Return the confirmed incidents, newest first."""
         with self._past() as past:
             return list(filter(is_real, past.all()))
 
@@ -132,19 +138,19 @@ class Looking:
 
 
 def _check_service(past: Past, name: str) -> None:
-    """Refuse a ``name`` that no service has, so that nobody takes a misspelt one for a healthy one."""
+    """Reject an unknown service name, so that a misspelled name does not look like a healthy service."""
     known = [it.name for it in past.fleet.service]
     if name and name not in known and not any(name in it.services for it in past.all()):
         raise Malformed(f"{name}: no such service here; these are: {', '.join(known[:MOST_NAMED])}")
 
 
 def _safe(lines: Sequence[str]) -> str:
-    """Lines without secrets, and without what a terminal would obey."""
+    """Join lines after removing secrets and terminal control sequences."""
     return "\n".join(plain(redact(line)) for line in lines)
 
 
 def _clean(values: S) -> S:
-    """``values`` whose texts are as ``_safe`` makes them."""
+    """Return ``values`` with secrets and terminal control sequences removed from all strings."""
     clean: S = msgspec.convert(_cleaned(msgspec.to_builtins(values)), type(values))
     return clean
 
@@ -168,10 +174,10 @@ def _line(it: PastIncident) -> str:
 
 
 def chosen(rows: Sequence[PastIncident], wanted: str) -> PastIncident:
-    """The incident that is meant: by key or number, the newest for nothing.
+    """Return the incident with the key or number ``wanted``, or the newest if it is empty.
 
     Raises:
-        Malformed: there is none such.
+        Malformed: There is no such incident.
     """
     real = list(filter(is_real, rows))
     found = [it for it in rows if wanted.lstrip("#") in (it.key, it.number)] if wanted else real[:1]

@@ -1,4 +1,4 @@
-"""What can be asked, and in which form (pure)."""
+"""Definitions of the MCP tools and resources, with their argument schemas. No I/O."""
 
 from collections.abc import Callable, Sequence
 from typing import Annotated, Any, Protocol
@@ -19,38 +19,38 @@ _HOUR_MS = 3_600_000
 
 
 class Looking(Protocol):
-    """Who knows the answers; each raises ``Malformed`` with what to do instead."""
+    """The data source behind the MCP tools. Methods raise ``Malformed`` with a suggested fix."""
 
     def ask(self, question: str) -> Answered:
-        """The answer to a question in plain words, or what stands behind a piece of evidence."""
+        """Answer a natural-language question, or open an evidence id."""
         ...
 
     def incidents(self, wanted: Wanted, most: int) -> Answered:
-        """The newest incidents that are ``wanted``, a line each."""
+        """List the newest incidents that match ``wanted``, one per line."""
         ...
 
     def story(self, incident: str) -> str:
-        """The whole postmortem of one."""
+        """Return the full postmortem of an incident."""
         ...
 
     def evidence(self, incident: str) -> str:
-        """Why its cause was suspected, and what was ruled out."""
+        """Return the evidence for an incident's suspected cause, and the causes ruled out."""
         ...
 
     def commands(self, incident: str) -> str:
-        """What an operator may type about it."""
+        """Return the commands that an operator could run for an incident."""
         ...
 
     def fleet(self) -> str:
-        """How every service is now."""
+        """Return the current state of every service."""
         ...
 
     def runbooks(self, question: Question) -> Answered:
-        """Runbooks that fit, and what happened before."""
+        """Return the runbooks and past incidents that match ``question``."""
         ...
 
     def newest(self) -> Sequence[PastIncident]:
-        """Incidents, the newest first."""
+        """Return the incidents, newest first."""
         ...
 
 
@@ -63,7 +63,7 @@ Kind = Annotated[str, _said(f"Kind of fault; empty for any. One of: {', '.join(F
 
 
 class Listed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Which incidents."""
+    """Arguments of the ``incidents`` tool: filters and a limit."""
 
     words: Annotated[str, _said("All of these words stand in it.")] = ""
     service: Service = ""
@@ -73,13 +73,13 @@ class Listed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class One(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Which incident."""
+    """Arguments of the tools that take a single incident."""
 
     incident: Annotated[str, _said("Like shop/payments#7, or 7; empty for the newest.")] = ""
 
 
 class Asked(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A question."""
+    """Arguments of the ``ask`` tool."""
 
     question: Annotated[
         str,
@@ -90,7 +90,7 @@ class Asked(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Sought(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"text": "words"}):
-    """What is wrong."""
+    """Arguments of the ``runbooks`` tool: a description of the problem and filters."""
 
     text: Annotated[str, _said("What is wrong, in plain words or as an alert is called.")]
     service: Service = ""
@@ -98,11 +98,11 @@ class Sought(msgspec.Struct, frozen=True, forbid_unknown_fields=True, rename={"t
 
 
 class Nothing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """No argument."""
+    """Arguments of a tool that takes none."""
 
 
 def tools(looking: Looking, now_ms: Callable[[], int]) -> Sequence[Tool[Any]]:
-    """Everything that ``looking`` answers; hours are counted back from ``now_ms``."""
+    """Return the MCP tools, backed by ``looking``. Time filters count back from ``now_ms()``."""
 
     def listed(it: Listed) -> Answered:
         since_ms = now_ms() - it.hours * _HOUR_MS if it.hours else 0
@@ -155,7 +155,7 @@ def tools(looking: Looking, now_ms: Callable[[], int]) -> Sequence[Tool[Any]]:
 
 
 def resources(looking: Looking) -> Sequence[Resource]:
-    """The newest incidents, to be read as they are."""
+    """Return the newest incidents as MCP resources."""
     return [
         Resource(f"{SCHEME}{it.key}", it.key, f"{it.title}, {it.status}")
         for it in looking.newest()[:MOST_RESOURCES]
@@ -163,10 +163,10 @@ def resources(looking: Looking) -> Sequence[Resource]:
 
 
 def read(looking: Looking, uri: str) -> str:
-    """The story of the incident at ``uri``.
+    """Return the postmortem of the incident at the resource URI ``uri``.
 
     Raises:
-        Malformed: there is none.
+        Malformed: There is no such incident.
     """
     if not uri.startswith(SCHEME):
         raise Malformed(f"{uri}: nothing is here; incidents are at {SCHEME}KEY")

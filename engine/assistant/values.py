@@ -1,4 +1,4 @@
-"""What an assistant's program gets beside the text of an answer: the same as values (pure)."""
+"""The structured content that MCP tools return alongside their text. No I/O."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -10,53 +10,53 @@ from engine.stream.past import PastIncident
 
 
 class Incident(msgspec.Struct, frozen=True):
-    """One incident of a list."""
+    """One incident in a list of incidents."""
 
     incident: str
-    """Its key: every tool that is about one incident takes it."""
+    """The incident key, which every tool for a single incident accepts."""
     title: str
     status: str
     opened: str
     closed: str
-    """Empty while it is open."""
+    """The closing time, or empty while the incident is open."""
     service: str
-    """The suspected one; empty where nothing was found."""
+    """The suspected service, or empty if no cause was found."""
     kind: str
     done: str
 
 
 class Incidents(msgspec.Struct, frozen=True):
-    """The newest ones that fit."""
+    """Result of the ``incidents`` tool: the newest matching incidents."""
 
     incidents: tuple[Incident, ...]
     older: int
-    """How many more there are."""
+    """Number of older matching incidents that are not listed."""
 
 
 class Helps(msgspec.Struct, frozen=True):
-    """A runbook, a past incident or what happened again and again."""
+    """A search result: a runbook, a past incident or a recurring pattern."""
 
     source: str
     title: str
     place: str
-    """A file, or the command that shows it."""
+    """The path of the file, or the command that shows the entry."""
     text: str
-    """The best runbook whole, of others the part that fits: words of others."""
+    """The full text of the best runbook, or the matching excerpt of other results (untrusted text)."""
 
 
 class Helping(msgspec.Struct, frozen=True):
-    """What may help, the best first."""
+    """Result of the ``runbooks`` tool: the search results, best first."""
 
     found: tuple[Helps, ...]
 
 
 def incidents_of(rows: Sequence[PastIncident], most: int) -> Incidents:
-    """The first ``most`` of ``rows``."""
+    """Build the structured result for the first ``most`` incidents of ``rows``."""
     return Incidents(tuple(map(_incident, rows[:most])), max(0, len(rows) - most))
 
 
 def helps(found: Found, place: str, *, is_whole: bool) -> Helps:
-    """One thing that was ``found`` at ``place``."""
+    """Build the structured form of a search result, with its full text if ``is_whole``."""
     entry = found.entry
     return Helps(entry.source, entry.title, place, entry.text if is_whole else found.excerpt)
 

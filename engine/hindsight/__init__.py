@@ -1,7 +1,6 @@
-"""What the swarm would have noticed, suspected and proposed in a past that it did not watch.
+"""The backtest: what the swarm would have detected, diagnosed and proposed in past metrics.
 
-From a server's names to a report: ``asked`` (which queries), ``server`` (the shell that asks them, gently),
-``answers`` (what comes back), ``judging`` (the senses over it), ``proposing`` (what it would have wanted to do),
-``tellings`` (alerts, pages and incidents), ``tables`` (files that people bring), ``comparing`` (who was first),
-``report`` and ``settings_text``.
+The steps are: plan the Prometheus queries, run them with rate limiting, parse the responses, run
+detection and diagnosis, derive the proposed fixes, compare the detections with real alerts and
+pages, and write the report and a settings file. Users can supply pages and releases as CSV or JSON.
 """

@@ -1,4 +1,4 @@
-"""What a server that speaks Prometheus' HTTP API answers: counted before it is believed (pure)."""
+"""Size-limited parsing of responses from the Prometheus HTTP API. No I/O."""
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
@@ -15,12 +15,12 @@ from engine.hindsight.asked import Asked, Stretch
 __all__ = ["Grid", "Series", "names_in", "objection_in", "on_grid", "series_in"]
 
 MOST_VALUES = 6_000_000
-"""Of an answer, of which each sample has three: as many as its stretch may hold."""
+"""Maximum number of JSON values in a response: three for each sample that a time chunk may hold."""
 MOST_NAME = 200
 
 
 class Series(msgspec.Struct):
-    """One series of an answer to ``query_range``, or to ``query``."""
+    """One time series in a response to ``query_range`` or ``query``."""
 
     metric: dict[str, str]
     values: list[tuple[float, str]] = []
@@ -43,25 +43,25 @@ class _Refusal(msgspec.Struct):
 
 
 def series_in(body: bytes) -> list[Series]:
-    """All series of an answer.
+    """Parse the time series in a query response.
 
     Raises:
-        Malformed: it is none, or longer than any that was asked for.
+        Malformed: The body is not a query response, or is larger than any expected response.
     """
     return bounded_json.read(body, _Matrix, MOST_VALUES).data.result
 
 
 def names_in(body: bytes) -> list[str]:
-    """The values of a label.
+    """Parse a response that lists the values of a label.
 
     Raises:
-        Malformed: it is no such list.
+        Malformed: The body is not such a list.
     """
     return bounded_json.read(body, _Names, MOST_VALUES).data
 
 
 def objection_in(body: bytes) -> str:
-    """What the server has against a question, in its own words."""
+    """Return the server's error message in a response, or an empty string."""
     try:
         return bounded_json.read(body, _Refusal, MOST_VALUES).error[:300]
     except Malformed:
@@ -69,28 +69,28 @@ def objection_in(body: bytes) -> str:
 
 
 class Grid(NamedTuple):
-    """The values of one stretch: a row a series, a column a step."""
+    """The samples of one time chunk as a matrix, with a row per series and a column per step."""
 
     signals: tuple[tuple[str, str], ...]
-    """Service and metric of each row."""
+    """The service and metric of each row."""
     times_s: NDArray[np.float64]
     values: NDArray[np.float64]
-    """NaN where there is none."""
+    """The sample values. Missing samples are NaN."""
 
     def columns(self) -> Iterator[tuple[float, NDArray[np.float64]]]:
-        """Each step with the values of all rows."""
+        """Yield the time of each step with the values of all series at that step."""
         for place, at_s in enumerate(self.times_s):
             yield float(at_s), self.values[:, place]
 
     def end(self, steps: int) -> "Grid":
-        """The last ``steps`` of it."""
+        """Return a grid with only the last ``steps`` columns."""
         return Grid(self.signals, self.times_s[-steps:], self.values[:, -steps:])
 
 
 def on_grid(
     answers: Iterable[tuple[Asked, Sequence[Series]]], label: str, stretch: Stretch, step_s: int
 ) -> Grid:
-    """All ``answers`` of one stretch, each with its question; what names no service is left out."""
+    """Arrange the query results for one time chunk in a grid, skipping series without a service."""
     times_s = np.arange(stretch.from_s, stretch.to_s + 1, step_s, dtype=np.float64)
     places, rows = dict[tuple[str, str], int](), list[NDArray[np.float64]]()
     for asked, found in answers:

@@ -1,7 +1,7 @@
-"""What to ask a Prometheus server of a past: which metrics, in which words, in which pieces (pure).
+"""Planning of the backtest's Prometheus queries: metrics, PromQL and time chunks. No I/O.
 
-Services are told apart by one label, and each metric comes as one series a service: what is counted as its
-increase a second, what is timed as its mean, all else as it stands.
+One label identifies the service, and each metric is fetched as one series per service. Counters are
+fetched as a rate per second, timers as a mean, and all other metrics unchanged.
 """
 
 import math
@@ -34,24 +34,27 @@ __all__ = [
 STATUS = (
     "code", "status", "status_code", "http_status_code", "http_response_status_code", "response_code",
 )  # fmt: skip
-"""Labels that hold the status of an answer of HTTP."""
+"""Labels that hold an HTTP response status."""
 PEERS = (
     "peer", "peer_service", "server", "callee", "upstream", "destination_service", "destination_workload",
     "destination_canonical_service", "server_address", "target_service",
 )  # fmt: skip
-"""Labels that name whom a service calls."""
+"""Labels that hold the name of the called service."""
 MOST_LOOKED_AT = 200
-"""Metrics, the most telling first, whose labels are asked for."""
+"""Maximum number of metrics, most relevant first, whose labels are inspected."""
 MOST_QUERIES = 30
 MOST_SERIES = 1_000
 MOST_VALUES = 45_000_000
-"""Of all series together: a thousand of thirty days, a value a minute, are judged in ten minutes on two cores."""
+"""Maximum number of samples over all series.
+
+1,000 series of 30 days at one sample per minute take ten minutes to analyze on two cores.
+"""
 MOST_OF_STRETCH = 2_000_000
-"""Values of one stretch, which is in memory as a whole."""
+"""Maximum number of samples in one time chunk, which is held in memory as a whole."""
 MOST_POINTS = 10_000
-"""A series: Prometheus refuses more than 11,000."""
+"""Maximum number of points per series in one query. Prometheus rejects more than 11,000."""
 LEAST_STEPS = 60
-"""What cannot be answered for so few is left out."""
+"""A time chunk with fewer steps is not split again. If its query fails, the chunk is skipped."""
 STEPS_S = (60, 120, 300, 600, 900, 1_800, 3_600)
 STRETCHES_S = tuple(int(3_600 * hours) for hours in (168, 96, 48, 24, 12, 6, 3, 1))
 _OVER = "[over]"
@@ -60,7 +63,7 @@ _INSIDE = re.compile(
     r"^(?:ALERTS|scrape_|prometheus_|alertmanager_|promhttp_|net_conntrack_|go_|python_|nodejs_|otelcol_|kube_)"
     r"|(?:_bucket|_created|_info|_timestamp|_timestamp_seconds|_time_seconds|_max_fds|_boot_time)$"
 )
-"""What tells of runtimes, of monitoring itself, or nothing that changes when a service breaks."""
+"""Matches metrics of language runtimes, of the monitoring stack, and others that do not change when a service fails."""
 _ORDER = (
     Measure.FAILURES,
     Measure.AVAILABILITY,
@@ -79,35 +82,35 @@ _CALLS = (
     ("istio_requests_total", "source_canonical_service", "destination_canonical_service"),
     ("istio_requests_total", "source_workload", "destination_workload"),
 )
-"""Metrics that name both ends of a call, and by which labels."""
+"""Metrics that identify both ends of a call, each with its caller and callee labels."""
 
 
 class Asked(NamedTuple):
-    """One query, and what its values are called here."""
+    """A PromQL query and the metric name under which its results are reported."""
 
     metric: str
     promql: str
     is_rate: bool = False
-    """Whether its values are a second's: what was counted."""
+    """Whether the values are per-second rates of a counter."""
     peer: str = ""
-    """The label by which its series are told apart further: whom a service calls."""
+    """The label of the called service, if the series are also split by callee."""
 
     @property
     def of_service(self) -> str:
-        """The same query with one series for each service."""
+        """The PromQL with one series per service, without the split by callee."""
         return self.promql.replace(f", {self.peer})", ")") if self.peer else self.promql
 
 
 class Stretch(NamedTuple):
-    """A part of the past that is asked for and judged at once."""
+    """A time range whose samples are fetched and analyzed together."""
 
     from_s: int
     to_s: int
-    """Its last point."""
+    """Time of the last sample, inclusive."""
 
 
 def halves(stretch: Stretch, step_s: int) -> tuple[Stretch, Stretch] | None:
-    """The two parts in which a stretch is asked for that is too much at once; None where it is short."""
+    """Split a time chunk that is too large for one query, or return None if it is too short."""
     steps = (stretch.to_s - stretch.from_s) // step_s
     if steps < LEAST_STEPS:
         return None
@@ -116,21 +119,21 @@ def halves(stretch: Stretch, step_s: int) -> tuple[Stretch, Stretch] | None:
 
 
 class Plan(NamedTuple):
-    """All that is asked."""
+    """All the queries of a backtest, with their step and time chunks."""
 
     label: str
-    """By which services are told apart."""
+    """The label that identifies the service."""
     queries: tuple[Asked, ...]
     step_s: int
     stretches: tuple[Stretch, ...]
     left_out: int
-    """Metrics that could have been asked for as well."""
+    """Number of candidate metrics omitted because of the limits."""
     beside: tuple[Asked, ...] = ()
-    """What people were told and did: alerts, and when services were started."""
+    """Additional queries for firing alerts and service start times."""
 
 
 def worth_asking(names: Iterable[str]) -> list[str]:
-    """Of all metrics of a server those that may tell of trouble, the most telling first."""
+    """Return the metric names that may indicate a failure, most relevant first."""
     known = [it for it in names if _NAME.fullmatch(it) and not _INSIDE.search(it)]
     calls = that_count_calls(known)
     return sorted(known, key=lambda it: (it not in calls, it != "up", _place(it), it))
@@ -141,13 +144,13 @@ def _place(name: str) -> int:
 
 
 def pulse_query(names: Sequence[str]) -> str:
-    """How many samples an hour has, asked of a metric that has few series."""
+    """Return a query for the number of samples per hour, using a metric with few series."""
     name = "up" if "up" in names else names[0]
     return f"max(count_over_time({name}{_range(3_600)}))"
 
 
 def look_query(names: Sequence[str], also: str = "") -> str:
-    """Which labels these metrics have, and how many series for each of their values."""
+    """Return a query that counts the series of the given metrics by their label values."""
     labels = ", ".join(
         dict.fromkeys(["__name__", *([also] if also else []), *LABELS, *STATUS, *PEERS])
     )
@@ -155,7 +158,7 @@ def look_query(names: Sequence[str], also: str = "") -> str:
 
 
 def calls_queries(names: Sequence[str]) -> list[tuple[str, str, str]]:
-    """How to ask who calls whom, each with the labels of caller and callee."""
+    """Return the queries for the call graph, each with its caller and callee labels."""
     return [
         (f"count by ({caller}, {callee}) (last_over_time({name}[1h]))", caller, callee)
         for name, caller, callee in _CALLS
@@ -170,10 +173,10 @@ def plan(
     sample_s: float,
     label: str = "",
 ) -> Plan:
-    """What to ask, given the labels that were ``looked`` up and that samples come every ``sample_s``.
+    """Plan the queries from the label sets in ``looked`` and the scrape interval ``sample_s``.
 
     Raises:
-        Malformed: no label tells services apart.
+        Malformed: No label identifies the services.
     """
     values: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
     looked = list(looked)
@@ -198,7 +201,8 @@ def plan(
     count = min(len(worded), max(3, min(MOST_QUERIES, bisect_right(sizes, MOST_SERIES))))
     series = sizes[count - 1]
     step_s = _step(series, span.to_s - span.from_s, sample_s)
-    # As many samples as lie in a step, and the one before: so what rose once is counted once, not in two steps.
+    # The range covers one step plus the preceding sample, so each increase is counted in exactly
+    # one step.
     over = _range(step_s + sample_s)
     return Plan(
         label,
@@ -210,12 +214,12 @@ def plan(
 
 
 def _range(seconds: float) -> str:
-    """As a range of PromQL, whose ends both count: without the last millisecond it has no sample more than it may."""
+    """Format a PromQL range, 1 ms short because a range includes the samples at both ends."""
     return f"[{round(1_000 * seconds) - 1}ms]"
 
 
 def _edges(looked: Iterable[Mapping[str, str]], label: str) -> dict[str, int]:
-    """How many calls between two services a metric tells apart, by what it is called here."""
+    """Count the distinct caller-callee pairs of each metric, keyed by its display name."""
     found: dict[str, set[tuple[str, str]]] = defaultdict(set)
     for labels in looked:
         peer = next((labels[it] for it in PEERS if it != label and labels.get(it)), "")
@@ -229,7 +233,10 @@ def _base(name: str) -> str:
 
 
 def _called(name: str) -> str:
-    """What a metric is called here: a mean time says that it is one, as ``http_server_requests_seconds`` does not."""
+    """Return a metric's display name, adding ``_duration`` to timers that lack it.
+
+    An example of such a timer is ``http_server_requests_seconds``.
+    """
     base = _base(name)
     if base == name or not base.endswith("_seconds") or base.endswith("_duration_seconds"):
         return base
@@ -237,7 +244,7 @@ def _called(name: str) -> str:
 
 
 def _telling(values: Mapping[str, Mapping[str, Collection[str]]], calls: Collection[str]) -> str:
-    """The label with the most services, by those metrics that count calls where there are any."""
+    """Return the label that distinguishes the most services, preferring request counters."""
     found = Counter[str]()
     for name in [it for it in values if it in calls] or list(values):
         for label in LABELS:
@@ -252,20 +259,21 @@ def _queries(
     values: Mapping[str, Mapping[str, Collection[str]]],
     edges: Collection[str],
 ) -> Iterator[Asked]:
-    """All that could be asked, with ``_OVER`` where the range stands."""
+    """Yield all candidate queries, with ``_OVER`` as a placeholder for the range."""
     there, calls = set(names), that_count_calls(names)[:1]
     by, over = f"by ({label})", _OVER
     for name in calls:
         asked = f"sum {by} (rate({name}{over}))"
         status = next((it for it in STATUS if it in values[name]), "")
         if status:
-            # Who fails for the first time had no failures before, not no number of them.
+            # Fill in 0 for a service without a 5xx series, so that its first failure has a
+            # baseline.
             failed = f'sum {by} (rate({name}{{{status}=~"5.."}}{over}))'
             yield Asked("errors", f"{failed} or 0 * {asked}", True)
         yield Asked("requests", asked, True)
     for name in names:
         base = _base(name)
-        # One slow call is lost among the others of its caller: what takes time is told for each.
+        # Split latency by callee, because one slow dependency disappears in the caller's average.
         is_edge = _called(name) in edges and family(_called(name)).measure is Measure.LATENCY
         peer = next((it for it in PEERS if is_edge and it != label and values[name][it]), "")
         by = f"by ({label}, {peer})" if peer else f"by ({label})"
@@ -283,13 +291,13 @@ def _queries(
 
 
 def _step(series: int, span_s: int, sample_s: float) -> int:
-    """The finest step for which there are samples and time enough."""
+    """Return the smallest step that fits the scrape interval and the total sample limit."""
     fitting = (it for it in STEPS_S if it >= 0.9 * sample_s and series * span_s / it <= MOST_VALUES)
     return next(fitting, STEPS_S[-1])
 
 
 def _stretches(span: Stretch, step_s: int, series: int) -> Iterator[Stretch]:
-    """The span in pieces that begin at the same times whenever it is asked for."""
+    """Split ``span`` into chunks with fixed boundaries, so that repeated backtests get the same chunks."""
     length_s = next(
         (
             it
@@ -307,9 +315,9 @@ def _stretches(span: Stretch, step_s: int, series: int) -> Iterator[Stretch]:
 
 
 def beside(there: Collection[str], label: str, step_s: int) -> tuple[Asked, ...]:
-    """What is asked for beside the metrics that are judged, of a server with the metrics ``there``."""
+    """Return the queries for firing alerts and, if ``there`` has such a metric, start times."""
     starts = next((it for it in _STARTS if it in there), "")
-    # Also those that fired between two steps; without what only tells replicas apart.
+    # Include alerts that fired between two steps, and drop labels that only distinguish replicas.
     firing = f'last_over_time(ALERTS{{alertstate="firing"}}{_range(step_s)})'
     alerts = Asked(ALERTS, f"count by (alertname, severity, {', '.join(LABELS)}) ({firing})")
     return (alerts, *([Asked(STARTS, f"max by ({label}) ({starts})")] if starts else []))

@@ -1,4 +1,4 @@
-"""What would have been noticed, beside what people were told at that time: who was first, and who alone (pure)."""
+"""Comparison of the backtest's detections with the real alerts and pages. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -11,43 +11,43 @@ from engine.telemetry.context import Change
 __all__ = ["Alone", "Compared", "alone", "compared"]
 
 NEAR_S = 900.0
-"""An alert waits until trouble has lasted for some minutes; one that begins so long before or after is about the same."""
+"""An alert that starts within this time of an incident is matched to it, because alerts fire only after a delay of some minutes."""
 
 
 ANSWERED_S = 3_600.0
-"""What is released or started later than that is no answer to what was noticed."""
+"""A release or restart counts as a response to an incident only within this time after detection."""
 
 
 class Compared(NamedTuple):
-    """An incident, and what was told of it."""
+    """An incident detected by the backtest, with the matching real alerts, pages and changes."""
 
     noticed: Noticed
     told: tuple[Telling, ...]
-    """The first one first; empty where nobody was told."""
+    """The matching alerts and pages, earliest first. Empty if there were none."""
     done: tuple[Change, ...] = ()
-    """What was released after it would have been noticed, where it showed."""
+    """The releases and restarts of the affected services that followed the detection."""
 
     @property
     def ahead_s(self) -> float | None:
-        """How much earlier than the first of them it would have called somebody; below 0: later."""
+        """Seconds by which the swarm would have paged before the first real alert; negative if later."""
         if not self.told or not self.noticed.is_call:
             return None
         return self.told[0].from_s - self.noticed.at_s
 
     @property
     def is_lone(self) -> bool:
-        """Whether nobody else noticed it: no alert, no page, and nothing was started or released after it."""
+        """Whether only the backtest noticed the incident: no alert, page, restart or release matches."""
         return not self.told and not self.done
 
 
 class Alone(NamedTuple):
-    """Something that people were told of, again and again perhaps, while nothing would have been noticed."""
+    """A real alert or page, possibly repeated, that matches no incident of the backtest."""
 
     name: str
     service: str
     times: int
     lasted_s: float
-    """In all."""
+    """Total duration of all occurrences."""
     first_s: float
     is_page: bool
 
@@ -55,7 +55,7 @@ class Alone(NamedTuple):
 def compared(
     noticed: Sequence[Noticed], told: Sequence[Telling], changes: Sequence[Change] = ()
 ) -> list[Compared]:
-    """Each incident with what began while it went on; what names another service is about something else."""
+    """Match each incident with the alerts, pages and changes for its services around its time."""
     return [
         Compared(
             it,
@@ -81,7 +81,7 @@ def _is_about(service: str, at_s: float, noticed: Noticed) -> bool:
 
 
 def alone(found: Sequence[Compared], told: Sequence[Telling]) -> list[Alone]:
-    """What belongs to none of the incidents ``found``: pages first, then what came most often."""
+    """Return the alerts and pages that match no incident: pages first, then the most frequent."""
     known = {telling for it in found for telling in it.told}
     groups: dict[tuple[bool, str, str], list[Telling]] = defaultdict(list)
     for telling in told:

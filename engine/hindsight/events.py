@@ -1,4 +1,4 @@
-"""What Docker and Kubernetes remember of their containers: who was started, and what went wrong (pure)."""
+"""Parsing of Docker and Kubernetes events into container starts and failures. No I/O."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -16,13 +16,13 @@ __all__ = ["Events", "of_docker", "of_kubernetes"]
 
 
 class Events(NamedTuple):
-    """What happened, in the order in which it was told."""
+    """The container starts and failures from an orchestrator, in the order reported."""
 
     starts: list[Change]
     troubles: list[LogRecord]
-    """As lines of the service's log."""
+    """The failures, converted to log records of the service."""
     first_s: float | None
-    """Of the oldest event that is remembered, whoever it is about."""
+    """Time of the oldest retained event of any container."""
 
 
 class _Actor(msgspec.Struct):
@@ -54,7 +54,7 @@ class _List(msgspec.Struct):
 
 
 def of_docker(text: str, names: ServiceNames) -> Events:
-    """What ``docker events --format '{{json .}}'`` prints; a line that is none is passed over."""
+    """Parse the output of ``docker events --format '{{json .}}'``, skipping invalid lines."""
     starts, troubles, times = list[Change](), list[LogRecord](), list[float]()
     for line in text.splitlines():
         try:
@@ -78,7 +78,7 @@ def _trouble(action: str, exit_code: str) -> str:
             return "the container ran out of memory"
         case "health_status: unhealthy":
             return "the container is unhealthy"
-        # 143: it ended since somebody asked it to.
+        # Exit code 143 means that the container was stopped on request (SIGTERM).
         case "die" if exit_code not in ("", "0", "143"):
             return f"the container ended with exit code {exit_code}"
         case _:
@@ -86,10 +86,10 @@ def _trouble(action: str, exit_code: str) -> str:
 
 
 def of_kubernetes(text: str, names: ServiceNames) -> Events:
-    """What ``kubectl get events --output=json`` prints.
+    """Parse the output of ``kubectl get events --output=json``.
 
     Raises:
-        Malformed: it is something else.
+        Malformed: The text is not a list of events.
     """
     try:
         found = msgspec.json.decode(text, type=_List)

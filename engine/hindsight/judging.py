@@ -1,4 +1,4 @@
-"""A past through the senses that judge live systems and recordings: what opens an incident, and who is suspected (pure)."""
+"""Incident detection and diagnosis on past metrics, using the live detectors. No I/O."""
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import NamedTuple
@@ -27,53 +27,59 @@ from engine.telemetry.records import LogRecord, Point
 __all__ = ["LEAST_STEPS", "Counted", "Fleet", "Noticed", "Suspected", "judge", "merged"]
 
 LEAST_STEPS = DELAY
-"""What lasts for fewer samples is not told from noise."""
+"""An anomaly that lasts fewer samples than this cannot be distinguished from noise."""
 SETTLE_S, SETTLE_STEPS = 300.0, 5
-"""The cause is asked for so long after the beginning, whichever is longer: as recordings are judged."""
+"""Delay from an incident's start to its diagnosis; the longer of the two applies.
+
+Recordings are evaluated the same way.
+"""
 LOST_MS = LOST_SHARE * PROMISED_MS
-"""Of a call, by the promise that a fleet has where nobody says another."""
+"""Extra latency per call that counts as user impact under the default SLO."""
 LULL_S, LULL_STEPS = 3_600.0, 15
-"""Trouble that comes back so soon, whichever is longer, has gone on: what is slower for good is one incident."""
+"""A failure that recurs within the longer of these two is the same incident, so a permanent slowdown counts once."""
 MOST_SUSPECTS = 3
 MOST_EVIDENCE = 3
 MOST_SAMPLES = 8_000_000
-"""Of all series, that diagnosis looks back at."""
+"""Maximum number of samples, over all series, kept for diagnosis."""
 
 
 class Suspected(msgspec.Struct, frozen=True):
-    """A service that may have been the cause."""
+    """A service that may have caused an incident detected by the backtest."""
 
     service: str
     percent: int
     grounds: tuple[Ground, ...]
-    """What kinds of trouble speak for it, the strongest first."""
+    """The kinds of evidence against the service, strongest first."""
     evidence: tuple[str, ...]
-    """In words, with the numbers."""
+    """Descriptions of the evidence, with the measured values."""
 
 
 class Noticed(msgspec.Struct, frozen=True):
-    """An incident that would have been opened."""
+    """An incident that the swarm would have opened."""
 
     at_s: float
     since_s: float
-    """When it began, as far as the samples tell."""
+    """Start time of the incident according to the samples."""
     until_s: float
-    """When trouble was last seen."""
+    """Time of the last anomaly."""
     service: str
-    """Where it showed first."""
+    """The service with the first anomaly."""
     signal: str
     suspects: tuple[Suspected, ...] = ()
-    """Best first; empty where no cause was found."""
+    """The suspected causes, most likely first. Empty if no cause was found."""
     change: str = ""
-    """The release or change that is to blame."""
+    """The release or change that probably caused the incident."""
     services: tuple[str, ...] = ()
-    """All where it showed."""
+    """All services with anomalies."""
     is_call: bool = True
-    """Whether it would have called somebody: it hurt users. Else it would only have been noted."""
+    """Whether the incident affected users and would have paged someone.
+
+    Otherwise it is only recorded.
+    """
 
 
 class _Open:
-    """An incident whose end, or whose cause, is not known yet."""
+    """Mutable state of an incident whose end or cause is not yet known."""
 
     def __init__(self, at_s: float, since_s: float, service: str, signal: str) -> None:
         self.at_s, self.since_s, self.until_s = at_s, since_s, at_s
@@ -84,7 +90,7 @@ class _Open:
         self.is_asked = False
 
     def told(self, *, is_call: bool) -> Noticed:
-        """All that is known of it."""
+        """Return the incident as an immutable result."""
         times = (self.at_s, self.since_s, self.until_s)
         return Noticed(
             *times,
@@ -98,7 +104,7 @@ class _Open:
 
 
 def merged(found: Iterable[Noticed], step_s: float) -> list[Noticed]:
-    """Incidents in the order of time, where what came back soon is one with what was before."""
+    """Sort incidents by time and merge each quick recurrence into the earlier incident."""
     lull_s = max(LULL_S, LULL_STEPS * step_s)
     whole = list[Noticed]()
     for it in sorted(found, key=lambda it: it.at_s):
@@ -123,23 +129,23 @@ def merged(found: Iterable[Noticed], step_s: float) -> list[Noticed]:
 
 
 class Counted(NamedTuple):
-    """A line of a log, and how many such there were about that time."""
+    """A log line and the number of similar lines at about the same time."""
 
     record: LogRecord
     times: int
 
 
 class Fleet(NamedTuple):
-    """Who is judged."""
+    """The services that a backtest analyzes, and their call graph."""
 
     services: tuple[str, ...]
     calls: tuple[tuple[str, str], ...] = ()
     rates: frozenset[str] = frozenset()
-    """The metrics whose values are a second's."""
+    """The metrics whose values are per-second rates."""
 
 
 class _Hurts:
-    """Chooses what a running fleet wakes people for: failures and lost time, and enough of them."""
+    """Filter for the signals that page people in production: significant errors and latency."""
 
     def __init__(self, step_s: float, rates: Collection[str], history: History) -> None:
         self._harm, self._rates, self._history = Harm(step_s), rates, history
@@ -151,7 +157,10 @@ class _Hurts:
         return self._harm.of(point, is_rate=is_rate or point.metric in self._rates)
 
     def counts(self, sign: Sign) -> bool:
-        """Whether ``sign`` is reason enough: who is slower than usual may still be quick."""
+        """Check whether an anomaly justifies a page.
+
+        A latency increase must also be large enough.
+        """
         if self._harm.measure(sign.signal) is not Measure.LATENCY:
             return True
         series = self._history.series.get((sign.service, sign.signal))
@@ -159,7 +168,7 @@ class _Hurts:
 
 
 class _Track:
-    """One detector, and the incidents that it would have opened."""
+    """A detector and the incidents that it would have opened."""
 
     def __init__(
         self,
@@ -171,7 +180,7 @@ class _Track:
         self.found: list[_Open] = []
 
     def look(self, at_s: float) -> None:
-        """What has come in opens incidents, or belongs to those that are open."""
+        """Open a new incident or extend an existing one for each anomaly at ``at_s``."""
         for sign in filter(
             self._counts, (*self._detector.metrics_off(), *self._detector.going_wrong(at_s))
         ):
@@ -189,9 +198,10 @@ def judge(
     step_s: float,
     from_s: float,
 ) -> list[Noticed]:
-    """What would have been noticed from ``from_s`` on; what the ``grids`` hold before that is habit.
+    """Return the incidents that the swarm would have detected from ``from_s`` on.
 
-    ``lines`` of logs come in the order of time. Nothing later than the moment that is judged is known to the judges.
+    Earlier samples in ``grids`` only establish the baseline. ``lines`` must be sorted by time. The
+    detectors never see data from after the time being evaluated.
     """
     services, calls = fleet.services, fleet.calls
     history = History(services, calls, changes, MOST_SAMPLES)
@@ -227,19 +237,19 @@ def judge(
 
 
 def _is_same(noted: Noticed, call: Noticed) -> bool:
-    """Whether what was noted is what somebody was called for."""
+    """Check whether a non-paging incident overlaps a paging one in time."""
     return noted.since_s <= call.until_s and call.since_s <= noted.until_s
 
 
 def _went_on(found: Sequence[_Open], service: str, at_s: float) -> None:
-    """Trouble belongs to the newest incident that has the service in it, else to the newest."""
+    """Add an anomaly to the newest incident that includes ``service``, or else to the newest."""
     mine = next((it for it in reversed(found) if service in it.services), found[-1])
     mine.services.add(service)
     mine.until_s = at_s
 
 
 def _ask(it: _Open, history: History, now_s: float, rates: Collection[str]) -> None:
-    """Who caused it, by what is known ``now_s``."""
+    """Diagnose an incident from the data available at ``now_s`` and store its suspects."""
     it.is_asked = True
     answer = find(history, it.since_s, now_s, None, told=True)
     suspects = answer.ranking.suspects
@@ -264,7 +274,7 @@ def _ask(it: _Open, history: History, now_s: float, rates: Collection[str]) -> N
 
 
 def _in_words(reason: Reason, history: History, since_s: float, rates: Collection[str]) -> str:
-    """``errors 4.2/s, usually 0.1``: what a reason rests on."""
+    """Describe the measurement behind a reason, such as ``errors 4.2/s, usually 0.1``."""
     if reason.ground is Ground.SILENT:
         return f"{reason.signal} stopped"
     series = history.series.get((reason.witness or reason.service, reason.signal))
@@ -283,7 +293,7 @@ def _in_words(reason: Reason, history: History, since_s: float, rates: Collectio
 
 
 def _short(value: float) -> str:
-    """Three digits, as people write numbers."""
+    """Format a number with three significant digits and thousands separators."""
     if abs(value) >= 1_000:
         return f"{float(f'{value:.3g}'):,.0f}"
     return f"{value:.3g}"

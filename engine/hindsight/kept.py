@@ -1,6 +1,6 @@
-"""Answers on the disk, so that what was broken off goes on where it ended, and nothing is asked twice.
+"""Disk cache of Prometheus responses, so an interrupted backtest resumes without repeating queries.
 
-They hold telemetry: the folder is its owner's alone.
+The responses contain telemetry, so only the owner can read the directory.
 """
 
 import gzip
@@ -19,7 +19,7 @@ from engine.hindsight.asked import Asked, Stretch, halves
 __all__ = ["IN_HALVES", "LEFT_OUT", "Kept"]
 
 IN_HALVES, LEFT_OUT = b"halves", b"nothing"
-"""Instead of an answer: that a stretch was too much at once, and that the server could not tell it at all."""
+"""Markers stored instead of a response: the time chunk was split in half, or the server could not answer it."""
 MOST_ANSWER_BYTES = 64 << 20
 KEPT_S = 7 * 86_400.0
 UNFINISHED = "unfinished.json"
@@ -32,7 +32,7 @@ class _Unfinished(msgspec.Struct):
     to_s: int
 
     def is_meant(self, label: str, span: Stretch) -> bool:
-        """Whether ``span`` is asked for in the same words, a while later: since a day, or for so long."""
+        """Check whether ``span`` repeats this request within a day, with the same start or length."""
         is_same_day = abs(span.from_s - self.from_s) < SAME_S
         is_as_long = abs(span.to_s - span.from_s - self.to_s + self.from_s) < SAME_S
         is_of_today = span.to_s - 86_400 < self.to_s <= span.to_s
@@ -40,14 +40,14 @@ class _Unfinished(msgspec.Struct):
 
 
 class Kept:
-    """The answers of one server."""
+    """The cached responses of one Prometheus server."""
 
     def __init__(self, folder: Path, server: str) -> None:
-        """They lie below ``folder``, apart from those of any other ``server``."""
+        """Use a subdirectory of ``folder`` that is specific to ``server``."""
         self.folder = folder / hashlib.sha256(server.encode()).hexdigest()[:16]
 
     def begin(self, label: str, span: Stretch) -> Stretch:
-        """What is asked for: ``span``, or as it was when the same question was broken off."""
+        """Return the time range to query: that of a matching interrupted backtest, or else ``span``."""
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         for path in self.folder.iterdir():
             if path.stat().st_mtime < span.to_s - KEPT_S:
@@ -63,7 +63,7 @@ class Kept:
         return span
 
     def end(self) -> None:
-        """All is there: whoever asks again wants to know of what came since."""
+        """Mark the download as complete, so that the next backtest uses a new time range."""
         (self.folder / UNFINISHED).unlink(missing_ok=True)
 
     def _place(self, asked: Asked, stretch: Stretch, step_s: int) -> Path:
@@ -71,7 +71,7 @@ class Kept:
         return self.folder / f"{hashlib.sha256(key).hexdigest()[:32]}.gz"
 
     def get(self, asked: Asked, stretch: Stretch, step_s: int) -> bytes | None:
-        """The answer; None where there is none yet, or its file is damaged."""
+        """Return the cached response, or None if it is missing or damaged."""
         try:
             with gzip.open(self._place(asked, stretch, step_s)) as file:
                 body = file.read(MOST_ANSWER_BYTES + 1)
@@ -80,15 +80,15 @@ class Kept:
         return body if len(body) <= MOST_ANSWER_BYTES else None
 
     def put(self, asked: Asked, stretch: Stretch, step_s: int, body: bytes) -> None:
-        """Keep an answer."""
+        """Store a response in the cache."""
         packed = gzip.compress(body, compresslevel=1)
         replace_file(self._place(asked, stretch, step_s), packed, mode=PRIVATE)
 
     def series(self, asked: Asked, stretch: Stretch, step_s: int) -> Iterator[list[Series]]:
-        """All that is kept of one query, in the pieces in which it was answered.
+        """Yield the cached series of a query, one list for each response it was split into.
 
         Raises:
-            Malformed: something of it is gone.
+            Malformed: A response is missing from the cache.
         """
         body = self.get(asked, stretch, step_s)
         if body is None:

@@ -1,4 +1,4 @@
-"""Lines of logs from a past: when each was written, and how many of a kind came together (pure)."""
+"""Timestamp parsing and counting of historical log lines. No I/O."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -14,24 +14,30 @@ from engine.telemetry.records import LogRecord
 __all__ = ["Tally", "between", "is_predecessor", "written_s"]
 
 SLOT_S = 60
-"""Lines of one kind that come within it are counted together."""
+"""Width of the time bucket in which similar log lines are counted together."""
 MOST_KEPT = 1_000_000
-"""Such counts, of all logs together."""
+"""Maximum number of line counters over all logs."""
 MOST_HEAD = 160
-"""Characters of a line in which its time is looked for: a proxy writes addresses and users before it."""
+"""Number of leading characters searched for a timestamp.
+
+Proxies log addresses and users before it.
+"""
 _MONTHS = "Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec"
 _TIME = re.compile(
     r"(?P<day>\d{4}[-/]\d\d[-/]\d\d)[T ](?P<clock>\d\d:\d\d:\d\d)(?:[.,]\d{1,9})? ?(?P<zone>Z|UTC|[+-]\d\d:?\d\d)?"
     # Web servers: [22/Dec/2026:03:20:01 +0000]
     rf"|(?P<web>\d\d/(?:{_MONTHS})/\d{{4}}:\d\d:\d\d:\d\d [+-]\d{{4}})"
-    # Syslog, which leaves the year out.
+    # Syslog, which omits the year.
     rf"|(?P<syslog>(?:{_MONTHS}) [ \d]\d \d\d:\d\d:\d\d)"
 )
 _ROTATED = re.compile(r"(?:[-_.]?[\dT:]+)*(?:\.(?:gz|xz|bz2))?")
 
 
 def is_predecessor(name: str, log: str) -> bool:
-    """Whether a file called ``name`` is an earlier part of ``log``: ``app.log.2.gz``, ``app-20261201.log``."""
+    """Check whether ``name`` is a rotated file of ``log``, such as ``app.log.2.gz``.
+
+    Dated names such as ``app-20261201.log`` also match.
+    """
     stem, end = PurePath(log).stem, PurePath(log).suffix
     if name == log or not name.startswith(stem):
         return False
@@ -40,9 +46,9 @@ def is_predecessor(name: str, log: str) -> bool:
 
 
 def written_s(line: str, last_s: float) -> float | None:
-    """When a line says that it was written, by this machine's clock where it names no zone.
+    """Return the timestamp in a log line as Unix seconds, assuming local time if it has no zone.
 
-    ``last_s`` is when its file was written last, which tells the year where the line does not.
+    ``last_s`` is the file's modification time, which supplies the year if the line has none.
     """
     found = _TIME.search(line, 0, MOST_HEAD)
     return (
@@ -64,24 +70,27 @@ def _seconds(
             return datetime.strptime(web, "%d/%b/%Y:%H:%M:%S %z").timestamp()
         last = datetime.fromtimestamp(last_s, UTC).astimezone()
         at = datetime.strptime(f"{last.year} {syslog}", "%Y %b %d %H:%M:%S").astimezone()
-        # Of last December, in a file that was written in January.
+        # A December line in a file last written in January belongs to the previous year.
         return (at if at <= last + timedelta(days=1) else at.replace(year=at.year - 1)).timestamp()
     except (ValueError, OverflowError):
         return None
 
 
 class Tally:
-    """Counts lines by service, time and kind; calm ones are only known to have come."""
+    """Counter of log lines by service, time bucket and template.
+
+    Informational lines lose their text.
+    """
 
     def __init__(self, from_s: float, to_s: float) -> None:
-        """What is older or younger is none of it."""
+        """Count only lines with timestamps from ``from_s`` to ``to_s``."""
         self._from_s, self._to_s = from_s, to_s
         self._counts: dict[tuple[int, str, str, str], int] = {}
         self.dropped = 0
-        """Lines of kinds beyond the most that are kept."""
+        """Number of lines dropped because the limit on counters was reached."""
 
     def add(self, record: LogRecord) -> bool:
-        """Count a line; whether it is of this time."""
+        """Count a log record, and return whether it is within the time range."""
         if not self._from_s <= record.t <= self._to_s:
             return False
         is_loud = record.severity in UNEASY_LEVELS
@@ -94,7 +103,7 @@ class Tally:
         return True
 
     def lines(self) -> Sequence[Counted]:
-        """All of them in the order of time, each as late as it was known."""
+        """Return the counted lines in time order, each stamped with the end of its time bucket."""
         rows = sorted(self._counts.items(), key=itemgetter(0))
         return [
             Counted(LogRecord((slot + 1.0) * SLOT_S, service, severity, body), times)
@@ -103,5 +112,5 @@ class Tally:
 
 
 def between(lines: Iterable[Counted], from_s: float, to_s: float) -> tuple[Counted, ...]:
-    """Those of a part of the time."""
+    """Return the counted lines with timestamps from ``from_s`` to ``to_s``."""
     return tuple(it for it in lines if from_s <= it.record.t <= to_s)

@@ -1,6 +1,7 @@
-"""Times as people and their spreadsheets write them: ``05/01/2026 2:33 PM``, ``1.5.26 14:33``, ``46143.6`` (pure).
+"""Parsing of timestamps from spreadsheets and exports. No I/O.
 
-Whether the day or the month comes first is told by a whole column, never by one cell.
+Examples are ``05/01/2026 2:33 PM``, ``1.5.26 14:33`` and ``46143.6``. Whether the day or the month
+comes first is decided from the whole column, never from one cell.
 """
 
 import re
@@ -16,7 +17,7 @@ _HOURS = {
     "eest": 3, "msk": 3, "jst": 9, "kst": 9, "aest": 10, "aedt": 11, "nzst": 12, "nzdt": 13,
     "est": -5, "edt": -4, "cst": -6, "cdt": -5, "mst": -7, "mdt": -6, "pst": -8, "pdt": -7,
 }  # fmt: skip
-"""Abbreviations of zones, where most mean the same by them."""
+"""UTC offsets in hours of the time zone abbreviations that have one predominant meaning."""
 _MONTHS = {
     name: place
     for place, names in enumerate(
@@ -45,19 +46,22 @@ _MEANS_NOTHING = re.compile(
 )
 _NUMBERS = re.compile(r"(\d{1,4})([./-])(\d\d?)\2(\d{1,4})\.?")
 _DAYS_OF_SHEETS = datetime(1899, 12, 30)  # noqa: DTZ001 - a sheet knows no zone
-"""Day 0 of Excel and of all that follow it."""
+"""Day 0 of the date serial numbers in Excel and compatible spreadsheets."""
 
 
 class Order(NamedTuple):
-    """What a column of dates says about its cells."""
+    """Whether the dates in a column have the day or the month first."""
 
     has_day_first: bool
     is_sure: bool = True
-    """Whether any cell shows it; else it is the custom where clocks are written so."""
+    """Whether a cell proves the order.
+
+    Otherwise it is guessed from the use of a 12- or 24-hour clock.
+    """
 
 
 def order_of(cells: Sequence[str]) -> Order:
-    """Whether ``01/05/2026`` is of May or of January, by the other cells of its column."""
+    """Determine from a column's cells whether a date like ``01/05/2026`` has the day first."""
     firsts, seconds = list[int](), list[int]()
     for cell in cells:
         found = _NUMBERS.match(cell.strip())
@@ -75,7 +79,7 @@ def order_of(cells: Sequence[str]) -> Order:
 
 
 def zone_in(text: str) -> tzinfo | None:
-    """The zone in ``UTC``, ``GMT+2``, ``-04:00`` or ``CEST``; None where it names none that is known."""
+    """Parse a time zone such as ``UTC``, ``GMT+2``, ``-04:00`` or ``CEST``; None if unknown."""
     found = _OFFSET.search(text)
     if found is not None:
         minutes = 60 * int(found[2]) + int(found[3] or 0)
@@ -87,9 +91,10 @@ def zone_in(text: str) -> tzinfo | None:
 
 
 def zone_suffix(text: str) -> str | None:
-    """Return the zone in a column title as a suffix that ``moment_s`` reads, or None if it is unknown.
+    """Convert the time zone in a column title to a suffix that ``moment_s`` can parse.
 
-    An offset wins over an abbreviation: ``IST +5.5`` gives ``+05:30``.
+    Return None if the zone is unknown. An offset takes precedence over an abbreviation: ``IST
+    +5.5`` gives ``+05:30``.
     """
     text = text.strip().replace("−", "-")
     if _named_zone(text) is not None:
@@ -110,7 +115,10 @@ def _named_zone(name: str) -> tzinfo | None:
 
 
 def moment_s(text: str, order: Order, zone: tzinfo | None) -> float | None:
-    """Unix seconds; ``zone`` (None: this machine's) counts where ``text`` names none. None: it is no time."""
+    """Parse ``text`` as a timestamp and return Unix seconds, or None if it is not one.
+
+    ``zone`` applies if the text has no time zone. None means local time.
+    """
     text = " ".join(text.split())
     rest, _, last = text.rpartition(" ")
     if rest and (named := _named_zone(last)):
@@ -138,7 +146,7 @@ def _seconds(found: datetime, zone: tzinfo | None) -> float | None:
 
 
 def _of_number(number: float, zone: tzinfo | None) -> float | None:
-    """Seconds, or thousandths to billionths of them, since 1970; or a spreadsheet's days."""
+    """Convert a Unix time in s, ms, µs or ns, or a spreadsheet date number, to Unix seconds."""
     if 30_000 < number < 80_000:
         return _seconds(_DAYS_OF_SHEETS + timedelta(seconds=round(86_400 * number)), zone)
     for parts in (1, 1_000, 1_000_000, 1_000_000_000):
@@ -148,9 +156,9 @@ def _of_number(number: float, zone: tzinfo | None) -> float | None:
 
 
 def _written(text: str, order: Order) -> datetime | None:
-    """A date, a clock and perhaps a zone, in any of the usual forms."""
+    """Parse a date with an optional time and time zone in any common format."""
     offset, zone = _OFFSET.search(text), None
-    # The year of 1-5-2026 is none.
+    # Do not mistake the year in 1-5-2026 for an offset.
     if offset is not None and ":" in text[: offset.start()]:
         text, zone = text[: offset.start()], zone_in(offset[0])
     hour = minute = second = 0
@@ -169,7 +177,7 @@ def _written(text: str, order: Order) -> datetime | None:
         elif word in _HOURS:
             zone = zone or zone_in(word)
         elif not _MEANS_NOTHING.fullmatch(word):
-            return None  # Of a zone perhaps: rather no time than one that is hours off.
+            return None  # It may be an unknown time zone. No time is better than one that is hours off.
     date = _date(text, month, order)
     try:
         return date and datetime(*date, hour, minute, second, tzinfo=zone)
@@ -178,7 +186,7 @@ def _written(text: str, order: Order) -> datetime | None:
 
 
 def _date(text: str, month: int, order: Order) -> tuple[int, int, int] | None:
-    """Year, month and day."""
+    """Return the year, month and day in ``text``, or None."""
     found = _NUMBERS.search(text)
     if found is not None:
         first, second, third = int(found[1]), int(found[3]), int(found[4])

@@ -1,6 +1,8 @@
-"""Reads what this machine remembers of a past beside its metrics (a shell).
+"""Reading of this machine's history for a backtest: logs, journald and container events.
 
-Logs with their rotated parts, the journal, and what Docker and Kubernetes tell of their containers. Each says how far back it goes. Nothing is changed, and what cannot be read is said, not fatal.
+Rotated log files are included, and container events come from Docker and Kubernetes. Each source
+reports how far back it goes. Nothing is modified, and an unreadable source is reported but is not
+fatal.
 """
 
 import bz2
@@ -29,24 +31,27 @@ from engine.telemetry.service_names import ServiceNames
 __all__ = ["events_of", "read_journal", "read_log"]
 
 MOST_BYTES = 256 << 20
-"""Unpacked, of one log, some two million lines that take two minutes: what is older is left out."""
+"""Maximum uncompressed bytes read per log: about two million lines, or two minutes of work.
+
+Older files are skipped.
+"""
 ASKED_WITHIN_S = 30.0
 _UNIT = re.compile(r"[\w@:.\\-]{1,255}\.service", re.ASCII)
 
 
 class Lines(Protocol):
-    """Whatever is read line by line."""
+    """A binary stream that can be read line by line."""
 
     def readline(self, size: int, /) -> bytes:
-        """The next line, or so much of it."""
+        """Return the next line, or its first ``size`` bytes."""
         ...
 
 
 def parts_of(log: Path) -> list[Path]:
-    """``log`` and its rotated predecessors, the newest first.
+    """Return ``log`` and its rotated files, newest first.
 
     Raises:
-        OSError: its folder cannot be read.
+        OSError: The log's directory cannot be read.
     """
     rotated = [it for it in log.parent.iterdir() if is_predecessor(it.name, log.name)]
     times = {it: it.stat().st_mtime for it in rotated if it.is_file()}
@@ -66,7 +71,7 @@ def _opened(part: Path) -> BinaryIO | gzip.GzipFile | lzma.LZMAFile | bz2.BZ2Fil
 
 
 def read_log(log: Path, service: str, from_s: float, tally: Tally) -> Reached:
-    """Count the lines of a log and of its predecessors since ``from_s``."""
+    """Count the lines of a log and its rotated files since ``from_s``."""
     left, first_s, notes = MOST_BYTES, None, list[str]()
     try:
         parts = parts_of(log)
@@ -99,7 +104,10 @@ def read_log(log: Path, service: str, from_s: float, tally: Tally) -> Reached:
 def _read(
     file: Lines, form: Format, service: str, last_s: float, most: int, tally: Tally
 ) -> tuple[int, float | None]:
-    """Count the lines in ``file``; its size, and when its first line was written that is of this time."""
+    """Count the lines in ``file``.
+
+    Return the bytes read and the time of the first line in range.
+    """
     reader, at_s, size, first_s = LogReader(form, service), None, 0, None
     while size < most and (line := file.readline(MAX_LINE_BYTES)):
         size += len(line)
@@ -108,7 +116,8 @@ def _read(
         record = reader.read(line, at_s or 0.0)
         if record is None:
             continue
-        # What a line leaves unsaid of its zone, the reader of live logs would guess by the present.
+        # The live log reader would guess a missing time zone from the current time, which is wrong
+        # for old lines.
         if said_s is not None and form is Format.PLAIN:
             record = replace(record, t=said_s)
         at_s = record.t
@@ -118,7 +127,7 @@ def _read(
 
 
 def read_journal(names: ServiceNames, from_s: int, to_s: int, tally: Tally) -> Reached:
-    """Count what the units of known services said."""
+    """Count the journald lines of the systemd units that match known services."""
     try:
         with _printing(["journalctl", "--quiet", "--field=_SYSTEMD_UNIT"]) as file:
             units = file.read(1 << 20).decode(errors="replace").splitlines()
@@ -141,7 +150,10 @@ def read_journal(names: ServiceNames, from_s: int, to_s: int, tally: Tally) -> R
 
 @contextmanager
 def _printing(argv: Sequence[str]) -> Generator[IO[bytes]]:
-    """What ``argv`` prints; it ends with the context, and with us."""
+    """Run ``argv`` and yield its stdout.
+
+    The child is killed when the context or this process ends.
+    """
     process = subprocess.Popen(
         argv,
         stdin=subprocess.DEVNULL,
@@ -159,7 +171,7 @@ def _printing(argv: Sequence[str]) -> Generator[IO[bytes]]:
 
 
 async def events_of(kind: str, names: ServiceNames, from_s: int, to_s: int) -> tuple[Events, str]:
-    """What ``docker`` or ``kubernetes`` remembers since ``from_s``, and why it tells nothing."""
+    """Return the ``docker`` or ``kubernetes`` events since ``from_s``, and an error text if any."""
     nothing = Events([], [], None)
     if kind == "docker":
         span = (f"--since={from_s}", f"--until={to_s}")

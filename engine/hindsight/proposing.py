@@ -1,7 +1,7 @@
-"""What the swarm would have proposed about something it noticed, and why it would have asked (pure).
+"""The fix that the swarm would have proposed for a backtest incident. No I/O.
 
-A past says nothing of runs, sessions or settings, so of all repairs there are two that can be thought of: to
-restart, and to roll back. Whether either would have helped, no history can show.
+Historical metrics say nothing about process instances, sessions or settings, so only a restart or a
+rollback can be proposed. The history cannot show whether either would have helped.
 """
 
 from typing import NamedTuple
@@ -27,9 +27,9 @@ SUFFERS = frozenset(
         Ground.MISSING,
     }
 )
-"""What shows that a service does not do its work; for anything else nobody is started anew."""
+"""Kinds of evidence that show a service is failing. No restart is proposed without one of them."""
 LEAST_PERCENT = 10
-"""Whoever is less likely than this is no reason to change anything."""
+"""Minimum probability of the top suspect, in percent, for proposing a fix."""
 _WHY = {
     Risk.LOW: "no restart has helped {service} yet",
     Risk.MEDIUM: "another release changes how {service} behaves for all who call it",
@@ -38,25 +38,25 @@ _WHY = {
 
 
 class Proposal(NamedTuple):
-    """What would have been said to people."""
+    """A fix that the swarm would have proposed, as shown in the report."""
 
     repair: str
-    """As the catalogue calls it; empty where nothing would have been proposed."""
+    """The action's name in the catalogue, or empty if no fix would have been proposed."""
     words: str
     why: str
-    """Why people would have been asked first, or told only."""
+    """Why the fix would have needed approval, or why none was proposed."""
 
 
 NOTED = Proposal("", "nothing", "users did not feel it")
 
 
 def keeps_data(service: str) -> bool:
-    """Whether it is a store, as far as its name says."""
+    """Check whether the service's name suggests that it is a data store."""
     return kind_of(service)[1]
 
 
 def proposal(noticed: Noticed, changes: tuple[Change, ...] = ()) -> Proposal:
-    """What would have been proposed about ``noticed``."""
+    """Return the fix that the swarm would have proposed for the incident ``noticed``."""
     best = next(iter(noticed.suspects), None)
     if best is None or best.percent < LEAST_PERCENT:
         return Proposal("", "nothing", "no cause was found")

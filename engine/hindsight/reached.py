@@ -1,4 +1,4 @@
-"""How far back what was read of a past goes (pure)."""
+"""The time coverage of a backtest's data sources. No I/O."""
 
 import msgspec
 
@@ -6,10 +6,10 @@ __all__ = ["Reached"]
 
 
 class Reached(msgspec.Struct, frozen=True):
-    """How far back a source goes."""
+    """How far back the data of one source goes."""
 
     source: str
     from_s: float | None
-    """None where it has nothing of that time."""
+    """Time of the oldest data, or None if the source has none in the backtest's range."""
     note: str = ""
-    """What could not be read."""
+    """A description of what could not be read."""

@@ -1,6 +1,7 @@
-"""The report on a past: six lines for whoever decides, then what they rest on (pure).
+"""The backtest report: a six-line summary, followed by the details. No I/O.
 
-It claims nothing that a past cannot show: what would have been noticed and proposed, never that it would have helped.
+The report says what would have been detected and proposed. It never claims that a fix would have
+helped, because history cannot show that.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -26,7 +27,7 @@ from engine.telemetry.context import Change
 __all__ = ["Basis", "Report", "as_json", "headline", "in_html", "in_markdown"]
 
 MOST_ROWS = 200
-"""Of a table; JSON has them all."""
+"""Maximum number of rows in a table. The JSON report has all rows."""
 WEEK_S = 7 * 86_400.0
 _STYLE = """
 :root { color-scheme: light dark } body { max-width: 72rem } h1 + ul { font-size: 1.1rem } pre { overflow-x: auto }
@@ -50,7 +51,7 @@ _HOW = Items(
 
 
 class Basis(msgspec.Struct, frozen=True):
-    """What a report rests on."""
+    """The data sources, time range and queries that a backtest used."""
 
     url: str
     from_s: float
@@ -60,29 +61,29 @@ class Basis(msgspec.Struct, frozen=True):
     services: tuple[str, ...]
     label: str
     queries: tuple[tuple[str, str], ...]
-    """What each metric is called here, and how it was asked for."""
+    """Pairs of a metric's display name and its PromQL query."""
     left_out: tuple[str, ...] = ()
-    """What was too much, or could not be read, in words."""
+    """Descriptions of the data that was skipped because it was too large or unreadable."""
     reached: tuple[Reached, ...] = ()
-    """How far back each source goes beside the metrics."""
+    """How far back each source other than the metrics goes."""
     asked_s: float = 0.0
-    """How long a past was asked for, where the server has less of it."""
+    """The requested length of history, if the server has less than that."""
 
 
 class Report(msgspec.Struct, frozen=True):
-    """All that is told."""
+    """The complete result of a backtest."""
 
     basis: Basis
     incidents: tuple[Compared, ...]
     alone: tuple[Alone, ...]
-    """What people were told while nothing would have been noticed."""
+    """The real alerts and pages that match no detected incident."""
     changes: tuple[Change, ...] = ()
     settings: str = ""
-    """With which these services can be watched from now on."""
+    """The text of a settings file for monitoring these services."""
 
     @property
     def proposals(self) -> list[Proposal]:
-        """What would have been proposed about each incident; about what is only noted, nothing."""
+        """The proposed fix for each incident. Incidents that would not have paged get none."""
         return [
             proposal(it.noticed, self.changes) if it.noticed.is_call else NOTED
             for it in self.incidents
@@ -90,7 +91,7 @@ class Report(msgspec.Struct, frozen=True):
 
 
 def headline(report: Report) -> list[str]:
-    """Six lines for whoever decides."""
+    """Return the six summary lines at the top of the report."""
     basis = report.basis
     calls = [it for it in report.incidents if it.noticed.is_call]
     weeks = (basis.to_s - basis.from_s) / WEEK_S
@@ -136,22 +137,22 @@ def _who_was_first(report: Report) -> str:
 
 
 def _long(seconds: float) -> str:
-    """As people say it: from two minutes on without seconds."""
+    """Format a duration, rounded to whole minutes from two minutes up."""
     return span(60_000 * round(seconds / 60) if seconds >= 120 else round(1_000 * seconds))
 
 
-# --- the rest of it --------------------------------------------------------------------------------
+# --- report details -------------------------------------------------------------------------------
 
 
 class _Words:
-    """The parts of a report, by the clock of ``zone`` (None: this machine's)."""
+    """Builder of the report's sections, with times in ``zone`` (None for local time)."""
 
     def __init__(self, report: Report, zone: tzinfo | None) -> None:
         self._report, self._zone = report, zone
 
     @property
     def title(self) -> str:
-        """What it is about."""
+        """The report's title, which includes the time range."""
         basis = self._report.basis
         span = " to ".join(f"{self._on(it):%Y-%m-%d %H:%M %Z}" for it in (basis.from_s, basis.to_s))
         return f"What the swarm would have noticed from {span}"
@@ -160,11 +161,11 @@ class _Words:
         return datetime.fromtimestamp(at_s, UTC).astimezone(self._zone)
 
     def _at(self, at_s: float) -> str:
-        """Short enough for one line of a cell; the title has the year."""
+        """Format a time for a table cell. The year is omitted because the title has it."""
         return f"{self._on(at_s):%m-%d %H:%M}"
 
     def sections(self) -> Iterator[tuple[str, list[Block]]]:
-        """Titles and what stands below them."""
+        """Yield the title and content blocks of each section."""
         both = list(zip(self._report.incidents, self._report.proposals, strict=True))
         calls = [it for it in both if it[0].noticed.is_call]
         noted = [it for it in both if not it[0].noticed.is_call]
@@ -212,7 +213,7 @@ class _Words:
         return Table(titles, tuple(self._cut(rows, len(titles))))
 
     def _told(self, it: Compared) -> str:
-        """The first alert, the first page and the first release after it, each with how much later it came."""
+        """Describe the first alert, page and change of an incident, each with its delay."""
         alerts = [by for by in it.told if not by.is_page]
         pages = [by for by in it.told if by.is_page]
         firsts = [
@@ -308,18 +309,18 @@ def _suspected(it: Compared) -> str:
 
 
 def in_markdown(report: Report, zone: tzinfo | None) -> str:
-    """As GitHub and GitLab show it."""
+    """Render the report as Markdown for GitHub and GitLab."""
     words = _Words(report, zone)
     lines = [f"# {markdown(words.title)}", as_markdown.render([_lines(report)])]
     for title, blocks in words.sections():
         lines += [f"## {title}", as_markdown.render(blocks)]
-    # Names stand within quotes: no line of the settings can begin with a fence.
+    # Names in the settings are quoted, so no line can start with a code fence.
     lines += [f"## {_NEXT}", as_markdown.render([_HOW]), f"```toml\n{report.settings}\n```"]
     return "\n\n".join(lines) + "\n"
 
 
 def in_html(report: Report, zone: tzinfo | None) -> str:
-    """A page that needs nothing else."""
+    """Render the report as a self-contained HTML page."""
     words = _Words(report, zone)
     parts = [as_html.render([_lines(report)])]
     for title, blocks in words.sections():
@@ -338,7 +339,7 @@ def _lines(report: Report) -> Items:
 
 
 def as_json(report: Report) -> str:
-    """For programs: all of it, times in Unix seconds."""
+    """Render the complete report as JSON, with times in Unix seconds."""
     incidents = [
         {
             "noticed": it.noticed,

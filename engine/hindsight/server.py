@@ -1,7 +1,7 @@
-"""Asks a Prometheus server for a past, gently: one question at a time, with pauses (a shell).
+"""Rate-limited download of historical metrics from Prometheus, one query at a time.
 
-Whatever speaks Prometheus' HTTP API is asked in the same words. What is too much for it at once is asked for in
-halves; what it cannot tell at all is left out and counted.
+The same queries work with any server that implements the Prometheus HTTP API. A query that is too
+large is split in half. One that still fails is skipped and reported.
 """
 
 import asyncio
@@ -23,11 +23,14 @@ from engine.telemetry.adapters.prometheus_settings import Server
 __all__ = ["Past", "gather"]
 
 LEAST_PAUSE_S = 0.2
-"""At most five questions a second; and a server rests for as long as it has worked for us."""
+"""Minimum pause between queries, for at most five per second.
+
+The pause is also at least as long as the previous query took.
+"""
 TIMEOUT_S = 120.0
 BUSY = frozenset({429, 502})
 TOO_MUCH = frozenset({413, 422, 503, 504})
-"""An expression that cannot be executed, as Prometheus says; that takes too long; that is too long."""
+"""HTTP statuses for a query that is too large: too long, not executable, or timed out."""
 LOGIN = frozenset({301, 302, 303, 307, 308, 401, 403})
 WAITS_S = (2.0, 10.0, 30.0)
 LONGEST_WAIT_S = 60.0
@@ -39,40 +42,46 @@ _BEHIND = (
 
 
 class _TooMuch(Malformed):
-    """The server could not answer that; perhaps it can answer less."""
+    """The server could not answer the query, but might answer a smaller one."""
 
 
 class Past(NamedTuple):
-    """What was asked, and where its answers name services."""
+    """Description of a completed download: the query plan, time range, services and call graph."""
 
     plan: Plan
     span: Stretch
     sample_s: float
-    """How often its metrics were sampled."""
+    """The scrape interval of the metrics, in seconds."""
     services: tuple[str, ...]
     calls: tuple[tuple[str, str], ...]
     unanswered: tuple[str, ...]
-    """Queries of which at least a part could not be told."""
+    """The queries that failed for at least part of the time range."""
 
 
 Told = Callable[[int, int, float], None]
-"""Questions answered, questions in all, seconds to go."""
+"""Progress callback.
+
+Its arguments are the completed queries, the total queries and the estimated seconds left.
+"""
 
 
 class _Answer(NamedTuple):
     status: int
     body: bytes = b""
     after_s: float = 0.0
-    """When to ask again, where the server says so."""
+    """The ``Retry-After`` delay in seconds, or 0 if the server sent none."""
 
     @property
     def is_busy(self) -> bool:
-        """Whether it may answer later. A 503 with an objection is about the query; without one the server is starting."""
+        """Whether a retry may succeed.
+
+        A 503 with an error message is about the query. Without one, the server is starting.
+        """
         return self.status in BUSY or (self.status == 503 and not objection_in(self.body))
 
 
 class _Asking:
-    """One conversation with a server."""
+    """HTTP client for one Prometheus server, with pauses between queries and retries."""
 
     def __init__(self, server: Server, session: aiohttp.ClientSession) -> None:
         self._url = server.url.rstrip("/")
@@ -81,11 +90,11 @@ class _Asking:
         self._has_answered = False
 
     async def ask(self, path: str, data: Mapping[str, str | int]) -> bytes:
-        """The answer to one question.
+        """Send one API request and return the response body, retrying while the server is busy.
 
         Raises:
-            _TooMuch: it could not be answered as a whole.
-            Malformed: it is refused, or nobody answers.
+            _TooMuch: The query is too large to be answered at once.
+            Malformed: The request was rejected, or the server is unreachable.
         """
         answer = _Answer(429)
         for wait_s in (*WAITS_S, None):
@@ -97,7 +106,7 @@ class _Asking:
             except TimeoutError:
                 raise _TooMuch(f"{self._url}: no answer within {TIMEOUT_S:.0f} s") from None
             except (aiohttp.ClientError, OSError) as error:
-                # Who answered before is being started anew perhaps; who never did is not there.
+                # Retry only if the server has responded before, since it may be restarting.
                 if wait_s is None or not self._has_answered:
                     raise Malformed(
                         f"{self._url}: {error}; does Prometheus listen there?"
@@ -125,7 +134,7 @@ class _Asking:
 
     async def _once(self, path: str, data: Mapping[str, str | int]) -> _Answer:
         url = f"{self._url}/api/v1/{path}"
-        # Labels can be asked for in this way only.
+        # The label endpoint supports only GET.
         asked = (
             self._session.get(url, params=data, allow_redirects=False)
             if path.startswith("label/")
@@ -141,20 +150,20 @@ class _Asking:
             return _Answer(response.status, bytes(body), float(after) if after.isdecimal() else 0.0)
 
     async def at(self, promql: str, at_s: int) -> list[Series]:
-        """The labels of all series that there are at one moment."""
+        """Run an instant query at ``at_s`` and return the series with their labels."""
         return series_in(await self.ask("query", {"query": promql, "time": at_s}))
 
     async def over(self, promql: str, stretch: Stretch, step_s: int) -> bytes:
-        """The answer for a stretch."""
+        """Run a range query for a time chunk and return the response body."""
         span = {"start": stretch.from_s, "end": stretch.to_s, "step": step_s}
         return await self.ask("query_range", {"query": promql, **span})
 
 
 async def gather(server: Server, span: Stretch, label: str, kept: Kept, told: Told) -> Past:
-    """Have all answers about ``span`` in ``kept``, and say what was asked.
+    """Download the metrics for ``span`` into the cache ``kept`` and describe what was fetched.
 
     Raises:
-        Malformed: the server cannot be used, or has nothing of that time.
+        Malformed: The server is unusable or has no data in that time range.
     """
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
     async with aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session:
@@ -194,7 +203,7 @@ async def gather(server: Server, span: Stretch, label: str, kept: Kept, told: To
 async def _look(
     asking: _Asking, names: list[str], label: str, at_s: int
 ) -> tuple[list[dict[str, str]], list[str]]:
-    """The labels of all series of ``names``; and the names that are too much for the server even alone."""
+    """Return the label sets of the metrics ``names``, and the metrics too large to query."""
     try:
         found = await asking.at(questions.look_query(names, label), at_s)
         return [it.metric for it in found], []
@@ -208,9 +217,9 @@ async def _look(
 
 
 async def _reach(asking: _Asking, names: list[str], span: Stretch) -> tuple[Stretch, float]:
-    """From when to when there are samples, and how many seconds lie between two."""
+    """Return the time range that has samples, and the scrape interval in seconds."""
     step_s = max(3_600, (span.to_s - span.from_s) // questions.MOST_POINTS)
-    # Backwards from the end, so that the newest samples are in it.
+    # Align the steps to the end of the range, so that the newest samples are included.
     from_s = span.to_s - (span.to_s - span.from_s) // step_s * step_s
     hours = await _hours(asking, questions.pulse_query(names), Stretch(from_s, span.to_s), step_s)
     if not hours:
@@ -223,7 +232,10 @@ async def _reach(asking: _Asking, names: list[str], span: Stretch) -> tuple[Stre
 async def _hours(
     asking: _Asking, promql: str, stretch: Stretch, step_s: int
 ) -> list[tuple[float, str]]:
-    """The values of a single series; some servers answer for a month at most."""
+    """Fetch the values of a single series, splitting the range if the server rejects it.
+
+    Some servers limit a query to one month.
+    """
     try:
         body = await asking.over(promql, stretch, step_s)
         return [value for series in series_in(body) for value in series.values]
@@ -237,7 +249,7 @@ async def _hours(
 async def _fetch(
     asking: _Asking, plan: Plan, kept: Kept, told: Told
 ) -> tuple[set[str], dict[str, None]]:
-    """Ask for whatever is not kept yet; the services that are named, and the queries without an answer."""
+    """Fetch all responses that are not cached. Return the services found and the failed queries."""
     known, unanswered = set[str](), dict[str, None]()
     left = [(it, stretch) for stretch in plan.stretches for it in (*plan.queries, *plan.beside)]
     total, asked_for, took_s = len(left), 0, 0.0
@@ -256,9 +268,9 @@ async def _fetch(
 
 
 async def _have(asking: _Asking, asked: Asked, stretch: Stretch, step_s: int, kept: Kept) -> bool:
-    """See to it that the answer is kept; whether there is one to all of it."""
+    """Fetch a response unless it is cached, and return whether the whole time chunk was answered."""
     body = kept.get(asked, stretch, step_s)
-    # What it could not tell an hour ago, it may tell now.
+    # Retry a query that failed in an earlier backtest.
     if body in (None, LEFT_OUT):
         try:
             body = await asking.over(asked.promql, stretch, step_s)

@@ -1,4 +1,4 @@
-"""The settings with which a fleet of this past can be watched from now on (pure)."""
+"""Generation of a settings file for monitoring the services found by a backtest. No I/O."""
 
 import re
 from collections import Counter
@@ -16,14 +16,14 @@ from engine.telemetry.context import Change
 __all__ = ["Limit", "Watched", "kept_permille", "limit_of", "noisy", "restarted", "settings_text"]
 
 PROMISES = (999, 995, 990, 980, 950, 900)
-"""Per mille of requests that may be promised."""
+"""Candidate availability targets, in per mille of requests."""
 
 NOISY = 3
-"""Calls in vain by one metric, from which on it is left out."""
+"""Number of false alarms from which a metric is commented out in the settings."""
 WORTH_A_LIMIT = 0.5
-"""Who never used more of it is far from running out."""
+"""Fraction of a resource that must have been in use for a limit to be suggested."""
 AFTER_S = 900.0
-"""A start is harmless when nobody is called for so long."""
+"""A restart counts as harmless if no page or alert follows within this time."""
 _USED_UP = {
     "memory": {"memory", "mem", "heap"},
     "disk": {"disk", "filesystem", "volume", "storage"},
@@ -31,7 +31,7 @@ _USED_UP = {
     "pool": {"pool", "connections"},
     "quota": {"quota"},
 }
-"""Words for what has a limit, by how the engine calls it."""
+"""Keywords in metric names for each kind of limited resource."""
 _SHARE = {"ratio", "percent", "pct", "percentage", "utilization", "utilisation", "share"}
 
 _HEAD = """\
@@ -47,16 +47,20 @@ high = "observe"
 
 
 def kept_permille(requests: float, failed: float) -> int:
-    """The strictest promise that was kept over the whole past; 0 where none was, or nobody counts requests."""
+    """Return the strictest availability target that was met over the whole backtest.
+
+    Return 0 if none was met or there are no request counts.
+    """
     if not requests:
         return 0
     return next((it for it in PROMISES if failed <= requests * (1 - it / 1_000)), 0)
 
 
 def noisy(found: Sequence[Compared]) -> dict[str, int]:
-    """Metrics that called people again and again, and nobody else ever; how often.
+    """Return the metrics that repeatedly caused only false alarms, with their page counts.
 
-    Where no alert, page or start is known at all, nothing tells noise from trouble that nobody saw.
+    The result is empty if no real alert, page or restart is known, because noise then cannot be
+    distinguished from unnoticed failures.
     """
     if not any(it.told or it.done for it in found):
         return {}
@@ -69,7 +73,7 @@ def noisy(found: Sequence[Compared]) -> dict[str, int]:
 def restarted(
     starts: Iterable[Change], found: Sequence[Compared], told: Sequence[Telling]
 ) -> dict[str, int]:
-    """Services without data that were started anew, and nobody was or would have been called soon after; how often."""
+    """Count the restarts of each stateless service that never had an alert soon after a restart."""
     times, harmed = Counter[str](), set[str]()
     for start in starts:
         if start.service and not keeps_data(start.service):
@@ -88,7 +92,10 @@ def restarted(
 
 
 def limit_of(metric: str, most: float) -> tuple[str, float] | None:
-    """The kind of what may be used up, and its limit, where ``metric`` is a share that was at ``most`` so high."""
+    """Return the resource kind and limit for a utilization metric whose peak value was ``most``.
+
+    Return None if the metric is not a utilization ratio or its peak was too low.
+    """
     words = set(re.split(r"[^a-z]+", metric.lower()))
     kind = next((it for it, named in _USED_UP.items() if words & named), "")
     if not kind or not words & _SHARE or not 0 < most <= 100:
@@ -98,7 +105,7 @@ def limit_of(metric: str, most: float) -> tuple[str, float] | None:
 
 
 class Limit(NamedTuple):
-    """What must not be used up."""
+    """A resource limit to write into the generated settings."""
 
     service: str
     metric: str
@@ -107,25 +114,25 @@ class Limit(NamedTuple):
 
 
 class Watched(NamedTuple):
-    """What a fleet is known by."""
+    """The facts about a fleet from which its settings file is generated."""
 
     url: str
     token_file: str
     services: tuple[str, ...]
     calls: tuple[tuple[str, str], ...]
-    """Caller and callee."""
+    """Pairs of caller and callee."""
     kept_permille: int = 0
-    """Of requests that were answered well in its past; 0 where nobody counts them."""
+    """The availability target that the fleet met, in per mille, or 0 if requests are not counted."""
     noisy: Mapping[str, int] = {}
-    """Metrics that are not asked for, by how often they called in vain."""
+    """The metrics to comment out, with their numbers of false alarms."""
     restarted: Mapping[str, int] = {}
-    """Services that were started anew without harm, by how often."""
+    """The services that were restarted without harm, with their restart counts."""
     limits: Sequence[Limit] = ()
     tenant: str = ""
 
 
 def settings_text(fleet: Watched, plan: Plan) -> str:
-    """A whole file: the same metrics as were judged, and each service with whom it calls."""
+    """Return a complete settings file with the backtest's metrics, services and call graph."""
     promise = f"[objective]             # as kept in this past\navailability_permille = {fleet.kept_permille}\n"
     parts = [_HEAD, *([promise] if fleet.kept_permille else [])]
     return "\n".join([*parts, *_metrics(fleet, plan), *_limits(fleet.limits), *_services(fleet)])
@@ -160,7 +167,7 @@ def _limits(limits: Iterable[Limit]) -> Iterator[str]:
 
 
 def _services(fleet: Watched) -> Iterator[str]:
-    # Payments and payments are one service, by whichever name telemetry calls it.
+    # Names such as "Payments" and "payments" are the same service.
     for name in {internal_name(it): it for it in fleet.services}.values():
         yield f"[[service]]\nname = {toml(name)}"
         kind = kind_of(name)[0]

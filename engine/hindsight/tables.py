@@ -1,7 +1,7 @@
-"""Tables that people bring along: releases, and pages or incidents, as CSV or JSON (pure).
+"""Import of user-supplied CSV or JSON tables of releases, pages or incidents. No I/O.
 
-Exports differ in letter case, in separators, in rows above the titles, in what a column is called and in how a time
-is written. A row without a time is left out and counted.
+Exports vary in letter case, separators, rows before the header, column names and time formats. Rows
+without a time are skipped and counted.
 """
 
 import csv
@@ -32,7 +32,10 @@ RELEASED = (
     "deployed_at", "deployed_on", "deployed", "released_at", "released_on", "published_at", "published_on",
     "published", "release_date", "started_at", "started_on", *BEGAN,
 )  # fmt: skip
-"""A release counts from when it went live. In GitHub's API, ``created_at`` is the date of its commit."""
+"""Column names for the time a release went live, in order of preference.
+
+In GitHub's API, ``created_at`` is only the commit date.
+"""
 ENVIRONMENT = (
     "environment", "environment_name", "env", "deployment_environment", "stage", "target", "namespace", "cluster",
 )  # fmt: skip
@@ -67,7 +70,7 @@ KNOWN = frozenset({*RELEASED, *ENDED, *SERVICE, *TITLE, *RELEASE})
 MOST_ROWS = 20_000
 MOST_VALUES = 2_000_000
 MOST_ABOVE = 20
-"""Rows above the titles: the export's name, who made it, when."""
+"""Maximum number of rows before the header, such as the export's name, author and date."""
 MOST_TITLE = 200
 _SIGNS = re.compile(r"[^a-z0-9]+")
 _HUMPS = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
@@ -75,7 +78,7 @@ _OF_ZONE = re.compile(
     r"(.+?)(?:\s*[(\[]([^()\[\]]+)[)\]]|[\s_]+((?:UTC|GMT)?[+-]\d\d?(?::?\d\d)?|[A-Z]{3,4}))",
     re.IGNORECASE,
 )
-"""A title that names the time zone of its column: ``Created On (UTC)``, ``Created At (CDT -5)``."""
+"""Matches a column title that includes a time zone: ``Created On (UTC)``, ``Created At (CDT -5)``."""
 _HAS_ZONE = re.compile(r"(?:Z|[+-]\d\d:?\d\d|[A-Z]{3,4})$")
 _ABBREVIATION = re.compile(r"[A-Z]{2,4}T|\w+/[\w/+-]+")
 _NOT_PRODUCTION = re.compile(
@@ -87,27 +90,27 @@ _CLOCK_ONLY = re.compile(
     r"\d\d?:\d\d(?::\d\d)?(?:\s*[ap]\.?m\.?)?(?: [a-z+-][\w/+:-]*)?", re.IGNORECASE
 )
 _ZONE_AFTER_OFFSET = re.compile(r"(Z|[+-]\d\d:\d\d)\[[\w/+-]+\]$")
-"""RFC 9557, as Java writes it: ``+02:00[Europe/Berlin]``."""
+"""Matches an RFC 9557 zone suffix as Java writes it: ``+02:00[Europe/Berlin]``."""
 Row = Mapping[str, object]
 
 
 class Pages(NamedTuple):
-    """What people were called for."""
+    """The pages or incidents imported from a table."""
 
     found: list[Telling]
     notes: tuple[str, ...]
-    """What was left out, or had to be guessed."""
+    """Notes on the rows that were skipped and the formats that were guessed."""
 
 
 class Releases(NamedTuple):
-    """What was released."""
+    """The releases imported from a table, with notes on skipped rows."""
 
     found: list[Change]
     notes: tuple[str, ...]
 
 
 def text_of(data: bytes) -> str:
-    """The text in ``data``, whichever program saved it."""
+    """Decode a file's bytes, detecting the encoding and falling back to Windows-1252."""
     try:
         text = data.decode(encoding_of(data))
     except UnicodeDecodeError:
@@ -116,10 +119,12 @@ def text_of(data: bytes) -> str:
 
 
 def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
-    """Pages or incidents; ``zone`` (None: this machine's) counts where a time names none.
+    """Parse a table of pages or incidents.
+
+    ``zone`` applies to times without a time zone. None means local time.
 
     Raises:
-        Malformed: no row can be used.
+        Malformed: No row is usable.
     """
     rows, left_out = _of_production(list(_rows(text)))
     began, notes = _times(rows, BEGAN, zone)
@@ -133,10 +138,12 @@ def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
 
 
 def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Releases:
-    """Releases; ``zone`` as for ``pages_in``.
+    """Parse a table of releases.
+
+    ``zone`` applies to times without a time zone. None means local time.
 
     Raises:
-        Malformed: no row can be used.
+        Malformed: No row is usable.
     """
     rows, left_out = _of_production(list(_rows(text)))
     times, notes = _times(rows, RELEASED, zone)
@@ -176,10 +183,10 @@ def _is_unreleased(row: Row) -> bool:
 def _times(
     rows: Sequence[Row], keys: Sequence[str], zone: tzinfo | None
 ) -> tuple[list[float | None], tuple[str, ...]]:
-    """The time of each row, and what is to be said about them.
+    """Return the time of each row, and notes on unreadable or ambiguous times.
 
     Raises:
-        Malformed: no row has the time when it began.
+        Malformed: No row has a start time.
     """
     cells = [_time_cell(row, keys) for row in rows]
     order = order_of(cells)
@@ -205,7 +212,7 @@ def _time_cell(row: Row, keys: Sequence[str]) -> str:
     if zone and ":" in written and not _HAS_ZONE.search(written):
         # An unknown zone makes the time unreadable, which is better than one that is hours off.
         written = f"{written} {zone_suffix(zone) or zone}"
-    if _CLOCK_ONLY.fullmatch(written):  # The day has a column of its own.
+    if _CLOCK_ONLY.fullmatch(written):  # The date is in a separate column.
         return f"{_words(_first(row, ('date', 'start_date', 'day')))} {written}"
     return written
 
@@ -215,7 +222,7 @@ def _first(row: Row, keys: Iterable[str]) -> object:
 
 
 def _words(value: object) -> str:
-    """A cell as text; of an object its name."""
+    """Return a cell as text. For a JSON object, return its summary, name or id."""
     if isinstance(value, dict):
         value = _first(_plainly_named(value), ("summary", "name", "id"))
     return " ".join(str(value).split())[:MOST_TITLE]
@@ -225,7 +232,7 @@ def _words(value: object) -> str:
 
 
 def _rows(text: str) -> Iterator[Row]:
-    """The rows of a table in any of its forms, with plain names for its columns."""
+    """Yield the rows of a CSV or JSON table, with normalized column names."""
     found = _json_rows(text) if text.lstrip()[:1] in ("{", "[") else _csv_rows(text)
     for place, row in enumerate(found):
         if place == MOST_ROWS:
@@ -259,7 +266,7 @@ def _plain(title: str) -> str:
 
 
 def _json_rows(text: str) -> list[dict[str, object]]:
-    """A list of objects, an object that holds one (``{"incidents": […]}``), or one object a line."""
+    """Parse JSON rows: a list of objects, a wrapper like ``{"incidents": […]}``, or JSON Lines."""
     bounded_json.check(text.encode(errors="replace"), MOST_VALUES)
     try:
         found = json.loads(text)
@@ -288,7 +295,7 @@ def _csv_rows(text: str) -> Iterator[dict[str, object]]:
 
 
 def _titles_of(text: str) -> tuple[str, int]:
-    """By which sign columns are parted, and in which record their titles stand: where most are known."""
+    """Return the CSV separator and header row index that give the most known column names."""
     if text.startswith("PK\x03\x04"):
         raise Malformed("this is a workbook; save the sheet as CSV")
     best, found = 0, None

@@ -1,4 +1,4 @@
-"""Releases by the tags of a repository (pure)."""
+"""Conversion of git tags to releases. No I/O."""
 
 import re
 from collections.abc import Iterable
@@ -9,13 +9,16 @@ from engine.telemetry.service_names import ServiceNames
 __all__ = ["releases_in"]
 
 _OWNED = re.compile(r"(.+?)[-_/@]v?\d.*", re.ASCII)
-"""``payments-v1.2``, ``payments/1.2`` and ``payments@1.2`` are releases of payments."""
+"""Extracts the service from tags such as ``payments-v1.2``, ``payments/1.2`` and ``payments@1.2``."""
 
 
 def releases_in(
     tags: Iterable[tuple[float, str, str]], repository: str, names: ServiceNames
 ) -> list[Change]:
-    """One for each tag (when, its name, its first line), of the service that the tag or its ``repository`` names."""
+    """Return a release for each tag, given as (time, name, subject line).
+
+    The service is taken from the tag's name, or else from the name of ``repository``.
+    """
     found = []
     for at_s, tag, summary in tags:
         owned = _OWNED.fullmatch(tag)

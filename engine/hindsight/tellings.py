@@ -1,4 +1,4 @@
-"""What people were told in a past: alerts that fired, pages and incidents, each with its beginning and end (pure)."""
+"""The real alerts, pages and service starts during a backtest's time range. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -12,30 +12,30 @@ from engine.telemetry.service_names import ServiceNames
 __all__ = ["STARTED", "Firing", "Telling", "alerts_of", "firings", "starts_of"]
 
 NO_TROUBLE = frozenset({"info", "none", "debug"})
-"""Severities of alerts that say that all is well, as a dead man's switch does."""
+"""Severities of alerts that do not indicate a failure, such as a dead man's switch."""
 APART_S = 600.0
-"""An alert that is silent for longer has ended; one that comes again sooner only flapped."""
+"""An alert has ended after a gap longer than this. A shorter gap counts as flapping."""
 MOST = 20_000
 
 
 STARTED = "start"
-"""The kind of a change by which a service was only started anew."""
+"""The change kind for a service restart without a new release."""
 
 
 class Telling(NamedTuple):
-    """Something that people were told of."""
+    """A real alert or page, with its start and end time."""
 
     name: str
     service: str
-    """Empty where it names none that is known."""
+    """The affected service, or empty if the alert names no known service."""
     from_s: float
     to_s: float
     is_page: bool = False
-    """Whether somebody was called, as the table that was brought says; else an alert fired."""
+    """True for a page from a user-supplied table, false for a Prometheus alert."""
 
 
 class Firing(NamedTuple):
-    """An alert that fired at some steps of one stretch."""
+    """An alert and the steps of one time chunk at which it was firing."""
 
     name: str
     service: str
@@ -43,7 +43,7 @@ class Firing(NamedTuple):
 
 
 def firings(found: Iterable[Series], names: ServiceNames, label: str) -> list[Firing]:
-    """The alerts in one answer; those that tell of no trouble are left out."""
+    """Return the firing alerts in a query response, except informational ones."""
     fired = []
     for series in found:
         labels = series.metric
@@ -64,7 +64,10 @@ def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
 
 
 def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[Telling], int]:
-    """Each time that an alert fired, by its beginning; and how many are left out: the oldest beyond ``MOST``."""
+    """Merge firings into alerts, sorted by start time.
+
+    Return the newest ``MOST`` alerts and the number of older ones dropped.
+    """
     times: dict[tuple[str, str], set[float]] = defaultdict(set)
     for it in fired:
         times[it.name, it.service].update(it.at_s)
@@ -77,7 +80,7 @@ def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[Telling], in
 
 
 def _runs(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float]]:
-    """Stretches without a gap of more than ``apart_s``."""
+    """Yield the time ranges in ``times`` that have no gap longer than ``apart_s``."""
     from_s = last_s = times[0] if times else 0.0
     for at_s in times[1:]:
         if at_s - last_s > apart_s:
@@ -89,7 +92,7 @@ def _runs(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float
 
 
 def starts_of(found: Iterable[Series], label: str) -> list[Change]:
-    """Each time at which a service was started, as its processes say; not who did it."""
+    """Return the service starts found in process start time metrics. Their initiator is unknown."""
     starts = {
         (round(float(text)), series.metric.get(label, ""))
         for series in found

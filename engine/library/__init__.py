@@ -1,7 +1,7 @@
-"""What people wrote down and lived through, to be found again: runbooks, past incidents, patterns.
+"""Search over the user's runbooks, past incidents and recurring patterns.
 
-``library`` is the way in. ``folder`` reads the user's Markdown (``encoding``, ``markdown``), ``lived`` makes
-entries of a ledger's incidents, ``search_index`` keeps all of them in one file and searches it by ``terms``.
-``finder`` is the port to whatever finds: that file, or the scribe, which knows what words mean (``by_meaning``).
-Agents never look here: what they remember is in the fold (``engine.agents.likeness``).
+``engine.library.library`` is the entry point. It indexes Markdown files and the ledger's incidents
+in one SQLite file and searches them by keyword. Semantic search uses a local embedding model or the
+LLM worker. The agents never use this package; their memory of incidents is in the state machine
+(``engine.agents.likeness``).
 """

@@ -1,6 +1,6 @@
-"""Finds runbooks by what they mean, with the scribe's help; by words alone where it has none (pure).
+"""Semantic runbook search through the LLM worker, with keyword search as the fallback. No I/O.
 
-The file on this machine is searched first, always: it is there, quick and free.
+The local index is always searched first, because it is available, fast and free.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,33 +14,39 @@ from engine.library.markdown import runbook
 from engine.scribe.lookup import Candidate, Hit, Hits, Lookup
 
 CANDIDATES = 20
-"""Runbooks that the words find, from which the best are chosen."""
+"""Number of keyword search results passed to the LLM worker for ranking."""
 MOST_OF_TEXT = 8_000
-"""The scribe takes half of it, once it is without secrets: so none is cut in two."""
+"""Maximum characters sent per runbook.
+
+The LLM worker redacts secrets and then uses half, so truncation never splits a secret.
+"""
 MOST_OF_EXCERPT = 200
 
 Ask = Callable[[Lookup], Hits]
 
 
 class ByMeaning:
-    """A finder that asks."""
+    """Runbook finder that uses the LLM worker for semantic search."""
 
     def __init__(self, near: Library, ask: Ask) -> None:
-        """Find in ``near``, and ``ask`` who knows what a question means."""
+        """Use ``near`` for keyword search and the function ``ask`` for semantic search."""
         self._near = near
         self._ask = ask
         self.said = ""
-        """Who found the last runbooks, or why only their words did; empty where nobody is to be asked."""
+        """The provider of the last semantic search, or why it failed.
+
+        Empty if none is configured.
+        """
 
     def find(self, question: Question, most: int = 5) -> list[Found]:
-        """What fits ``question``, the best first; runbooks before what happened."""
+        """Return the best matches for ``question``, runbooks before past incidents."""
         near = self._near.find(question, most)
         if question.source not in (None, Source.RUNBOOK):
             return near
         return beside(self._runbooks(replace(question, source=Source.RUNBOOK), most), near, most)
 
     def _runbooks(self, question: Question, most: int) -> list[Found]:
-        """Those that the scribe names; none where it names none."""
+        """Return the runbooks that the LLM worker selects, which may be none."""
         near = {it.entry.key: it for it in self._near.find(question, max(most, CANDIDATES))}
         candidates = tuple(
             Candidate(key, f"{it.entry.title}\n{it.entry.text[:MOST_OF_TEXT]}", it.score)
@@ -52,7 +58,7 @@ class ByMeaning:
         return [it for it in found if _is_about(it.entry, question)]
 
     def _found(self, hit: Hit) -> Found:
-        """A runbook of a knowledge base: the file here that it was made of, or what the base says."""
+        """Convert a knowledge base hit to a result, using the matching local file if there is one."""
         entry = self._near.runbook_at(_places(hit.place)) or runbook(hit.place, hit.text)
         excerpt = " ".join(hit.text.split())
         shown = excerpt[:MOST_OF_EXCERPT] + ("…" if len(excerpt) > MOST_OF_EXCERPT else "")
@@ -60,7 +66,7 @@ class ByMeaning:
 
 
 def beside(runbooks: Sequence[Found], near: Sequence[Found], most: int) -> list[Found]:
-    """``runbooks`` in place of those in ``near``; that alone where there are none."""
+    """Replace the runbooks in ``near`` with ``runbooks``, unless ``runbooks`` is empty."""
     if not runbooks:
         return list(near)
     lived = [it for it in near if it.entry.source is not Source.RUNBOOK]
@@ -68,12 +74,12 @@ def beside(runbooks: Sequence[Found], near: Sequence[Found], most: int) -> list[
 
 
 def _is_about(entry: Entry, question: Question) -> bool:
-    """Whether ``entry`` is about the service and the kind that are asked for, or about any."""
+    """Check whether ``entry`` fits the query's service and fault kind. Unset values match all."""
     service = not (question.service and entry.services) or question.service in entry.services
     return service and (not (question.kind and entry.kind) or question.kind == entry.kind)
 
 
 def _places(address: str) -> Sequence[str]:
-    """What the file at ``address`` may be called below the folder of runbooks, the longest first."""
+    """Return the paths that ``address`` may have in the runbook directory, longest first."""
     parts = PurePosixPath(address).parts
     return ["/".join(parts[at:]) for at in range(1, len(parts))]

@@ -1,4 +1,4 @@
-"""Finds runbooks by what they mean, with a model on this machine, and by their words: both count."""
+"""Hybrid runbook search that combines a local embedding model with keyword search."""
 
 from collections.abc import Callable
 from heapq import nlargest
@@ -18,25 +18,28 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 MOST_AT_ONCE = 500
-"""Runbooks that are read for one search; each takes some fiftieth of a second, once."""
+"""Maximum number of new runbooks embedded during one search. Each takes about 20 ms, once."""
 MOST_READ = 50_000
-"""Vectors that a search compares: 75 MB."""
+"""Maximum number of vectors compared in one search, which take 75 MB."""
 OF_WORDS = 0.02
-"""What a point of the full-text search counts beside likeness, which goes up to 1."""
+"""Weight of the keyword score when it is added to the similarity, which is at most 1."""
 LEAST_LIKE = 0.2
-"""A runbook that has none of the question's words is as like it as this; to what is no question for them all are less."""
+"""Minimum similarity for a runbook that shares no keyword with the query.
+
+Unrelated queries score lower.
+"""
 
 
 class Encodes(Protocol):
-    """A model that says what a text means."""
+    """A text embedding model."""
 
     def vector(self, text: str) -> "NDArray[np.float32]":
-        """Of length one."""
+        """Return the embedding of ``text`` as a unit vector."""
         ...
 
 
 class ByModel:
-    """A finder that has a model."""
+    """Runbook finder that ranks by embedding similarity and keyword score."""
 
     def __init__(
         self,
@@ -45,7 +48,7 @@ class ByModel:
         opened: Callable[[], Encodes],
         progress: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """Find in ``near``; ``opened`` gives the model called ``model`` when it is needed first."""
+        """Search in ``near``. ``opened`` loads the model named ``model`` on first use."""
         self._near = near
         self._model = model
         self._opened = opened
@@ -53,10 +56,10 @@ class ByModel:
         self._encoder: Encodes | None = None
         self._why_not = ""
         self.said = ""
-        """Who found the last runbooks, or why only their words did."""
+        """The model used for the last search, or why only keyword search was used."""
 
     def find(self, question: Question, most: int = 5) -> list[Found]:
-        """What fits ``question``, the best first; runbooks before what happened."""
+        """Return the best matches for ``question``, runbooks before past incidents."""
         near = self._near.find(question, most)
         if question.source not in (None, Source.RUNBOOK) or not question.text.strip():
             return near
@@ -91,7 +94,10 @@ class ByModel:
         return [replace(it, score=scores[key]) for key, it in zip(best, found, strict=True) if it]
 
     def _read(self, encoder: Encodes) -> int:
-        """Have the model read what is new; how many that were where more are left, else 0."""
+        """Embed the runbooks that have no vector yet.
+
+        Return the number embedded if more remain, otherwise 0.
+        """
         shelf = self._near.shelf
         new = shelf.unread(self._model, MOST_AT_ONCE + 1)
         vectors = []
@@ -105,7 +111,7 @@ class ByModel:
         return MOST_AT_ONCE if len(new) > MOST_AT_ONCE else 0
 
     def _unsaid(self, key: str) -> Found | None:
-        """A runbook that has none of the question's words."""
+        """Build the result for a runbook that shares no keyword with the query."""
         entry = self._near.runbook_at([key])
         if entry is None:
             return None

@@ -1,6 +1,6 @@
-"""A model on this machine that says what a text means, as a vector: extra ``meaning``.
+"""Local text embedding model. It requires the ``meaning`` extra.
 
-It is taken from a folder, or by its name from huggingface.co once; later searches ask nobody.
+The model is loaded from a directory, or downloaded once from huggingface.co. Later searches use no network.
 """
 
 import os
@@ -17,25 +17,28 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 WEIGHTS = ("onnx/model_quantized.onnx", "model_quantized.onnx", "onnx/model.onnx", "model.onnx")
-"""Where a model's numbers lie in its folder; the small ones, in eight bits, come first."""
+"""Possible paths of the weights in a model's directory. The small 8-bit files are preferred."""
 WORDS = "tokenizer.json"
 MOST_TOKENS = 256
-"""Of a text: all-MiniLM-L6-v2 was trained on no more."""
+"""Maximum number of tokens per text. all-MiniLM-L6-v2 was not trained on longer inputs."""
 MOST_CHARACTERS = 8_000
 MOST_BYTES = 1 << 30
-"""Of a model: one that takes more would take the memory of the services beside it."""
+"""Maximum size of a model file.
+
+A larger model would take memory from the services on the same host.
+"""
 ANSWERS_S = 10.0
 _NAME = re.compile(r"[\w-][\w.-]{0,95}/[\w-][\w.-]{0,95}")
 
 
 class Encoder:
-    """One model."""
+    """A text embedding model that runs on ONNX Runtime."""
 
     def __init__(self, folder: Path, weights: str) -> None:
-        """Load the model whose files lie in ``folder``.
+        """Load the model from the directory ``folder``.
 
         Raises:
-            Malformed: the extra is not installed, or this is no such model.
+            Malformed: The extra is not installed, or the files are not an embedding model.
         """
         # onnxruntime reads this at import; without it, it queues usage events for upload.
         os.environ["ORT_DISABLE_TELEMETRY"] = "1"
@@ -48,7 +51,7 @@ class Encoder:
             if file.stat().st_size > MOST_BYTES:
                 raise Malformed(f"its {file.name} has more than {MOST_BYTES >> 30} GiB")
         options: Any = onnxruntime.SessionOptions()
-        # The services that are looked after need the other cores.
+        # Leave the other cores to the monitored services.
         options.intra_op_num_threads = options.inter_op_num_threads = 1
         options.log_severity_level = 4
         try:
@@ -60,12 +63,12 @@ class Encoder:
             )
             self._takes = {it.name for it in self._model.get_inputs()}
             self.vector("")
-        except Exception as error:  # Both libraries have errors of their own, below no common one.
+        except Exception as error:  # The two libraries' exceptions have no common base class.
             why = str(error).partition("\n")[0][:200]
             raise Malformed(f"it makes no vectors of texts: {why}") from None
 
     def vector(self, text: str) -> "NDArray[np.float32]":
-        """What ``text`` means: of length one, so that the product of two says how alike they are."""
+        """Return the embedding of ``text`` as a unit vector, so a dot product gives the similarity."""
         ids = np.array([self._words.encode(text[:MOST_CHARACTERS]).ids], np.int64)
         given = {
             "input_ids": ids,
@@ -78,10 +81,12 @@ class Encoder:
 
 
 def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> Encoder:
-    """The model called ``model``: a folder, or a name at huggingface.co; ``tell`` hears that it is fetched.
+    """Load ``model``, which is a directory or a model name on huggingface.co.
+
+    A download is reported through ``tell``.
 
     Raises:
-        Malformed: there is none, in one line.
+        Malformed: The model cannot be loaded. The message is a single line.
     """
     folder = Path(model).expanduser()
     if folder.is_dir():
@@ -95,7 +100,7 @@ def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> En
 
 
 def _fetched(name: str, tell: Callable[[str], None]) -> Path:
-    """The folder of the model called ``name``, on this machine from the first time on."""
+    """Return the local directory of the model ``name``, downloading it on first use."""
     os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
     try:
         from huggingface_hub import hf_hub_download
@@ -114,16 +119,17 @@ def _fetched(name: str, tell: Callable[[str], None]) -> Path:
             tell(f"fetching {name} from {hub}, once")
             try:
                 found = hf_hub_download(name, file)
-            except (
-                Exception
-            ) as error:  # Those of its HTTP library among them, which differ by version.
+            except Exception as error:  # Includes HTTP library errors, which vary by version.
                 why = f"its download from {hub} broke off ({type(error).__name__}): search again"
                 raise Malformed(why) from None
     return Path(found).parents[1]
 
 
 def _hub_with(name: str, file: str) -> str:
-    """The hub, if it has ``file``: it is asked once, where the download would try for half a minute."""
+    """Check that the hub has ``file``, and return the hub's host name.
+
+    This check makes a single request, whereas a failing download would retry for half a minute.
+    """
     from huggingface_hub import constants, errors, get_hf_file_metadata, hf_hub_url
 
     hub: str = constants.ENDPOINT.partition("://")[2]
@@ -131,7 +137,7 @@ def _hub_with(name: str, file: str) -> str:
         get_hf_file_metadata(hf_hub_url(name, file), timeout=ANSWERS_S)
     except (errors.RepositoryNotFoundError, errors.EntryNotFoundError):
         raise Malformed(f"{hub} has no such model with a {file}") from None
-    except Exception:  # As above.
+    except Exception:  # Includes HTTP library errors, which vary by version.
         why = f"{hub} cannot be reached or refuses it; name a folder that has its files"
         raise Malformed(why) from None
     return hub

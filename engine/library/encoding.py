@@ -1,13 +1,13 @@
-"""Text of whatever encoding, as editors of all systems write it (pure)."""
+"""Decoding of text files in any common encoding. No I/O."""
 
 from engine.text_encoding import encoding_of
 
 
 def decoded(data: bytes) -> str:
-    """The text in ``data``, with lines that end in a line feed.
+    """Decode ``data`` and normalize its line endings to line feeds.
 
-    What is in no encoding of Unicode is taken for Windows-1252, in which most old files of western
-    languages are.
+    Data that is not in a Unicode encoding is read as Windows-1252, the most common legacy encoding
+    for Western languages.
     """
     text = _decoded(data)
     return text.replace("\r\n", "\n").replace("\r", "\n").replace("\0", "").lstrip("\ufeff")

@@ -1,4 +1,4 @@
-"""One thing that can be found, and what is looked for (pure)."""
+"""Data types of the runbook search: entries, queries and results. No I/O."""
 
 from enum import StrEnum
 
@@ -6,46 +6,46 @@ import msgspec
 
 
 class Source(StrEnum):
-    """Where an entry comes from."""
+    """The type of a search entry: runbook, past incident or pattern."""
 
     RUNBOOK = "runbook"
     INCIDENT = "incident"
     PATTERN = "pattern"
-    """What has happened more than once."""
+    """A fault that has occurred more than once."""
 
 
 class Entry(msgspec.Struct, frozen=True):
-    """A runbook, a past incident or a pattern."""
+    """A searchable document: a runbook, a past incident or a recurring pattern."""
 
     source: Source
     key: str
-    """Unique among those of its source: a path, or an incident's key."""
+    """A file path or incident key, unique among entries of the same source."""
     title: str
     text: str
     services: tuple[str, ...] = ()
-    """It is about these; about any where there is none."""
+    """The services that the entry covers. Empty means all services."""
     kind: str = ""
-    """The kind of fault that it is about; empty for any."""
+    """The fault kind that the entry covers. Empty means all kinds."""
     at_ms: int = 0
-    """When it happened, or was written last."""
+    """Time of the incident, or modification time of the runbook."""
     also: str = ""
-    """Further words by which it is found; nobody reads them."""
+    """Extra search keywords, which are not displayed."""
 
 
 class Question(msgspec.Struct, frozen=True):
-    """What somebody looks for."""
+    """A search query with optional filters."""
 
     text: str
     service: str = ""
-    """Only what is about this one, or about any."""
+    """If set, match only entries that cover this service or all services."""
     kind: str = ""
     source: Source | None = None
 
 
 class Found(msgspec.Struct, frozen=True):
-    """An entry that fits, and the part of it that does so best."""
+    """A search result: the entry, its best-matching excerpt and its score."""
 
     entry: Entry
     excerpt: str
     score: float
-    """Comparable within one answer only; the best is first."""
+    """Relevance score; higher is better. Scores are comparable only within one search."""

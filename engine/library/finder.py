@@ -1,4 +1,4 @@
-"""The one port to whatever finds what fits some words (pure)."""
+"""The common interface of the runbook search implementations. No I/O."""
 
 from typing import Protocol
 
@@ -6,8 +6,8 @@ from engine.library.entry import Found, Question
 
 
 class Finder(Protocol):
-    """Something that finds: the file on this machine, or who knows more."""
+    """A runbook search implementation, either keyword-based or semantic."""
 
     def find(self, question: Question, most: int = 5) -> list[Found]:
-        """What fits ``question``, the best first."""
+        """Return the best matches for ``question``, best first."""
         ...

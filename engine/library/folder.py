@@ -1,4 +1,4 @@
-"""The user's own runbooks: all Markdown below one folder, read anew where a file has changed."""
+"""Listing and reading of the user's runbooks: all Markdown files under one directory."""
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,32 +12,32 @@ from engine.library.markdown import runbook
 
 MAX_FILES = 100_000
 MAX_BYTES = 1 << 20
-"""Of one file; a longer one is read up to here."""
+"""Maximum number of bytes read from one file. The rest is ignored."""
 _ENDINGS = (".md", ".markdown", ".mdown", ".mdx")
 _PASSED_OVER = frozenset({"node_modules", "__pycache__", "venv"})
 
 
 class Stamp(NamedTuple):
-    """By which a file that has changed is known."""
+    """A file's modification time and size, used to detect changes."""
 
     changed_ns: int
     size: int
 
 
 class Walk(NamedTuple):
-    """What lies below a folder."""
+    """The Markdown files found under a directory."""
 
     files: Mapping[str, Stamp]
-    """By path, from the folder on."""
+    """The stamp of each file, keyed by its path relative to the directory."""
     left_out: tuple[str, ...]
-    """What could not be read, or was too much, in words."""
+    """Descriptions of the files that were unreadable or exceeded the limit."""
 
 
 def walk(folder: Path) -> Walk:
-    """All Markdown files below ``folder``, without hidden folders and without following links to folders.
+    """List the Markdown files under ``folder``, skipping hidden and symlinked directories.
 
     Raises:
-        Malformed: there is no such folder.
+        Malformed: The directory does not exist.
     """
     if not folder.is_dir():
         raise Malformed(
@@ -71,10 +71,10 @@ def _markdown(folder: Path, errors: list[str]) -> Iterator[Path]:
 
 
 def read(folder: Path, name: str, stamp: Stamp, services: Sequence[str]) -> Entry:
-    """The runbook in the file ``name`` of ``folder``.
+    """Read and parse the runbook file ``name`` in ``folder``.
 
     Raises:
-        OSError: it cannot be read.
+        OSError: The file cannot be read.
     """
     with (folder / name).open("rb") as file:
         text = decoded(file.read(MAX_BYTES))

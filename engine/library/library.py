@@ -1,4 +1,4 @@
-"""The library of one run: its user's runbooks and its own past, kept up to date and searched."""
+"""Indexing and keyword search of one instance's runbooks and past incidents."""
 
 import hashlib
 import sqlite3
@@ -16,21 +16,21 @@ from engine.library.terms import said_of, words_of
 from engine.stream.past import PastIncident
 
 MAX_LIBRARIES = 64
-"""Files that are kept in the cache; the one that was used least lately goes."""
+"""Maximum number of index files in the cache. The least recently used is deleted."""
 SHAPE = 1
-"""Of what is kept: rises when it, or the way in which runbooks are read, changes."""
+"""Version of the index format. Increase it when the format or the runbook parsing changes."""
 
 
 class Library:
-    """Finds runbooks, past incidents and patterns."""
+    """Keyword search over runbooks, past incidents and recurring patterns."""
 
     def __init__(self, shelf: Shelf, services: Sequence[str] = ()) -> None:
-        """Search ``shelf``; ``services`` are those that runbooks may be about."""
+        """Use the index ``shelf``. ``services`` are the names that runbooks may refer to."""
         self.shelf = shelf
         self._services = services
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the index."""
         self.shelf.close()
 
     def __len__(self) -> int:
@@ -39,10 +39,10 @@ class Library:
     def take_runbooks(
         self, folder: Path, progress: Callable[[str], None] = lambda _: None
     ) -> tuple[str, ...]:
-        """Read what is new in ``folder``, and forget what has gone; what was left out, in words.
+        """Update the index from the runbooks in ``folder``, and return notes on skipped files.
 
         Raises:
-            Malformed: there is no such folder.
+            Malformed: The directory does not exist.
         """
         found = walk(folder)
         left_out = list(found.left_out)
@@ -66,7 +66,7 @@ class Library:
         return tuple(left_out)
 
     def take_incidents(self, incidents: Iterable[PastIncident]) -> None:
-        """Keep what a ledger's ``incidents`` teach, in place of what they taught before."""
+        """Replace the indexed incidents and patterns with those derived from ``incidents``."""
         entries = entries_of(incidents)
         for source in (Source.INCIDENT, Source.PATTERN):
             known = self.shelf.marks(source)
@@ -77,18 +77,18 @@ class Library:
                 self.shelf.change(source, changed, gone)
 
     def find(self, question: Question, most: int = 5) -> list[Found]:
-        """What fits ``question``, the best first."""
+        """Return the best matches for ``question``, best first."""
         return self.shelf.find(question, most)
 
     def runbook_at(self, places: Sequence[str]) -> Entry | None:
-        """The runbook at the first of ``places`` that there is."""
+        """Return the runbook at the first of the paths ``places`` that is indexed, or None."""
         return next(filter(None, map(self.shelf.runbook, places)), None)
 
     def runbook_for(self, incident: PastIncident) -> Entry | None:
-        """The runbook that helps with ``incident``; None where none is about it.
+        """Return the runbook for ``incident``, or None if there is no clear match.
 
-        At 3 a.m. a wrong one is worse than none: it has to be about the suspected service, or to name the
-        service or the kind of trouble in its title.
+        A wrong runbook is worse than none during an incident. The runbook must therefore cover the
+        suspected service, or name the service or the fault kind in its title.
         """
         question = question_for(incident)
         service, said = question.service, said_of(incident.kind)
@@ -100,14 +100,14 @@ class Library:
 
 
 def question_for(incident: PastIncident) -> Question:
-    """What is looked for when ``incident`` is open."""
+    """Build the search query for an incident from its title, service and fault kind."""
     service = incident.service or next(iter(incident.services), "")
     text = " ".join((incident.title, service, said_of(incident.kind), *incident.words))
     return Question(text, service, incident.kind)
 
 
 def shelf_of(*places: Path | None, cache: Path | None = None) -> Path:
-    """The file of the library of what lies at ``places``, in the user's cache unless told otherwise."""
+    """Return the index file for the sources ``places``, by default in the user's cache."""
     folder = cache or platformdirs.user_cache_path("incident-commander") / "library"
     name = hashlib.sha256(
         "\n".join((str(SHAPE), *(str(it and it.resolve()) for it in places))).encode()
@@ -118,7 +118,10 @@ def shelf_of(*places: Path | None, cache: Path | None = None) -> Path:
 def open_library(
     services: Sequence[str] = (), *places: Path | None, cache: Path | None = None
 ) -> Library:
-    """The library of the runbooks and the ledger at ``places``; in memory where nothing can be written."""
+    """Open the search index for the runbook directory and ledger in ``places``.
+
+    The index is kept in memory if the cache is not writable.
+    """
     path = shelf_of(*places, cache=cache)
     folder = path.parent
     try:

@@ -1,4 +1,4 @@
-"""What was lived through: past incidents as entries, and what has happened more than once (pure)."""
+"""Search entries for past incidents and for faults that recur. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -11,16 +11,16 @@ from engine.stream.past import NOTHING_DONE, PastIncident
 LEAST_TIMES = 2
 MAX_NAMED = 5
 _NOISE = frozenset({"claimed", "unfounded"})
-"""What only one agent has seen."""
+"""Statuses of incidents that only one agent reported."""
 
 
 def is_real(incident: PastIncident) -> bool:
-    """Whether more than one agent has seen it."""
+    """Check whether more than one agent reported the incident."""
     return incident.status not in _NOISE
 
 
 def entries_of(incidents: Iterable[PastIncident]) -> list[Entry]:
-    """An entry for each incident that was one, and for each pattern in them."""
+    """Return a search entry for each confirmed incident and each recurring pattern."""
     real = list(filter(is_real, incidents))
     return [*map(_incident, real), *_patterns(real)]
 

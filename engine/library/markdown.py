@@ -1,4 +1,4 @@
-"""What a Markdown file says of itself: title, services and kind, however its author wrote them (pure)."""
+"""Extraction of the title, services and fault kind from a Markdown runbook. No I/O."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -12,7 +12,10 @@ from engine.vocabulary import FaultKind
 
 MAX_TITLE = 200
 MAX_HEADING = 1_000
-"""Characters of a line in which a heading is sought: with its markup it may be longer than a title."""
+"""Number of characters of a line searched for a heading.
+
+With markup, a heading may be longer than a title.
+"""
 _FRONT = re.compile(
     r"\A\s*(?P<mark>---|\+\+\+)[ \t]*\n(?P<head>.*?)\n(?P=mark)[ \t]*(?:\n|\Z)", re.DOTALL
 )
@@ -29,7 +32,7 @@ _SERVICES = ("service", "services", "component", "components", "app", "applicati
 
 
 def runbook(path: str, text: str, services: Sequence[str] = (), at_ms: int = 0) -> Entry:
-    """The runbook in the file ``path``; ``services`` are those of the fleet."""
+    """Parse the Markdown ``text`` of the file ``path``. ``services`` are the fleet's services."""
     fields, body = _front_matter(text)
     body = _without_comments(body)
     name = PurePosixPath(path)
@@ -45,7 +48,7 @@ def runbook(path: str, text: str, services: Sequence[str] = (), at_ms: int = 0) 
         services=tuple(_known(about, services) or _named(services, [*name.parts, title])),
         kind=kind if kind in tuple(FaultKind) else "",
         at_ms=at_ms,
-        # A runbook's file is often called as the alert is.
+        # A runbook file is often named after its alert.
         also=" ".join(
             (name.stem, in_words(path.removesuffix(name.suffix)), *fields.get("tags", ()))
         ),
@@ -53,7 +56,7 @@ def runbook(path: str, text: str, services: Sequence[str] = (), at_ms: int = 0) 
 
 
 def _without_comments(text: str) -> str:
-    """``text`` without what stands between ``<!--`` and ``-->``; one that never ends is none."""
+    """Remove HTML comments from ``text``. An unterminated ``<!--`` is left as it is."""
     parts, place = [], 0
     while (start := text.find("<!--", place)) >= 0 and (end := text.find("-->", start + 4)) >= 0:
         parts.append(text[place:start])
@@ -62,18 +65,18 @@ def _without_comments(text: str) -> str:
 
 
 def in_words(name: str) -> str:
-    """``KubePodCrashLooping`` and ``kube_pod-crash looping`` as words."""
+    """Split a name such as ``KubePodCrashLooping`` or ``kube_pod-crash`` into words."""
     return " ".join(filter(None, _JOINTS.split(name)))
 
 
 def _known(written: Iterable[str], services: Sequence[str]) -> list[str]:
-    """Names as the fleet has them; those that it does not know stay as they are."""
+    """Map service names to the fleet's spelling. Unknown names are unchanged."""
     known = {_key(it): it for it in services}
     return list(dict.fromkeys(known.get(_key(it), it) for it in written))
 
 
 def _named(services: Sequence[str], parts: Iterable[str]) -> list[str]:
-    """The services of the fleet that a path or a title names, as words of it."""
+    """Return the services whose names occur as whole words in a path or title."""
     said = [f" {in_words(it).lower()} " for it in parts]
     return [it for it in services if any(f" {in_words(it).lower()} " in part for part in said)]
 
@@ -86,13 +89,13 @@ def _key(name: str) -> str:
 
 
 def _front_matter(text: str) -> tuple[dict[str, list[str]], str]:
-    """What stands between two lines of ``---`` (YAML) or ``+++`` (TOML) at the beginning, and the rest."""
+    """Split ``text`` into its YAML (``---``) or TOML (``+++``) front matter fields and the body."""
     found = _FRONT.match(text)
     if found is None:
         return {}, text
     fields = _toml(found["head"]) if found["mark"] == "+++" else _yaml(found["head"])
     if not fields:
-        return {}, text  # Two rules with prose between them.
+        return {}, text  # These are two horizontal rules around prose, not front matter.
     return fields, text[found.end() :]
 
 
@@ -109,7 +112,7 @@ def _toml(head: str) -> dict[str, list[str]]:
 
 
 def _yaml(head: str) -> dict[str, list[str]]:
-    """Plain fields and lists of plain values: what front matter consists of, and no more of YAML."""
+    """Parse the subset of YAML used in front matter: scalar fields and lists of scalars."""
     fields: dict[str, list[str]] = {}
     for entry in _ENTRY_START.split(head):
         first, *rest = entry.split("\n")
@@ -143,7 +146,7 @@ def _unquoted(value: str) -> str:
 
 
 def _heading(body: str) -> str:
-    """The first heading, as ``# one``, underlined, or in HTML; what stands in code is none."""
+    """Return the first heading (``#``, underlined or HTML) outside code blocks."""
     fence = ""
     for line, following in pairwise([*body.split("\n"), ""]):
         mark = _FENCE.match(line)
@@ -157,7 +160,7 @@ def _heading(body: str) -> str:
         if found is not None:
             text = found["text"].rstrip(" \t")
             before = text.rstrip("#")
-            # Signs at the end are a part of the heading where nothing sets them apart: C#.
+            # Trailing hash signs belong to the heading unless whitespace precedes them, as in "C#".
             return before.rstrip(" \t") if before[-1:] in {"", " ", "\t"} else text
         found = _HTML_HEADING.search(line[:MAX_HEADING])
         if found is not None:
@@ -168,5 +171,5 @@ def _heading(body: str) -> str:
 
 
 def _plain(text: str) -> str:
-    """A title without its markup."""
+    """Remove the Markdown and HTML markup from a title."""
     return " ".join(_MARKUP.sub(lambda it: it["text"] or "", text).split())

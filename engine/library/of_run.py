@@ -1,4 +1,4 @@
-"""The library of a run: the folder that its settings name, and the incidents of its ledger."""
+"""Runbook search for one instance, over its configured runbooks and its ledger's incidents."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -20,17 +20,17 @@ if TYPE_CHECKING:
     from engine.library.finder import Finder
 
 WITHIN_S = 5.0
-"""The scribe gives up before."""
+"""Timeout for a semantic search. The LLM worker's own timeout is shorter."""
 
 
 def runbooks_of(root: Path) -> Path | None:
-    """Where the runbooks of the run in the folder ``root`` lie; None where its settings name none."""
+    """Return the runbook directory configured for the data directory ``root``, or None."""
     written = _written(root)
     return Path(written[0]) if written and written[0] else None
 
 
 def model_of(root: Path) -> str:
-    """The model on this machine that knows what runbooks mean; empty where the settings name none."""
+    """Return the configured local embedding model, or an empty string if there is none."""
     written = _written(root)
     return written[1] if len(written) > 1 else ""
 
@@ -43,15 +43,15 @@ def _written(root: Path) -> list[str]:
 
 
 def root_of(ledger: Path) -> Path:
-    """The run's folder, as far as the place of its engine's ledger tells."""
+    """Return the data directory, inferred from the path of the engine's ledger."""
     return ledger.parent.parent if ledger.parent.name == "engine" else ledger.parent
 
 
 def runbook_for(ledger: Path, incident: PastIncident) -> str:
-    """Title and path of the runbook that helps with an incident of ``ledger``; empty where none is about it.
+    """Return the title and path of the runbook for an incident, or "" if none matches.
 
     Raises:
-        Malformed: the folder that the run's settings name is gone.
+        Malformed: The configured runbook directory no longer exists.
     """
     if runbooks_of(root_of(ledger)) is None:
         return ""
@@ -64,7 +64,7 @@ def runbook_for(ledger: Path, incident: PastIncident) -> str:
 
 
 class RunLibrary:
-    """Finds what helps with one run's incidents."""
+    """Search over one instance's runbooks and incidents, semantic if that is configured."""
 
     def __init__(
         self,
@@ -73,16 +73,16 @@ class RunLibrary:
         progress: Callable[[str], None] = lambda _: None,
         model: str = "",
     ) -> None:
-        """Take in which runbooks are new.
+        """Open the search index and add new or changed runbooks.
 
         Args:
-            ledger: of the run; none without it.
-            runbooks: a folder of Markdown, in place of the one that the run's settings name.
-            progress: is told how far it is.
-            model: knows what runbooks mean, in place of the one that the run's settings name.
+            ledger: The instance's ledger, or None to search without an instance.
+            runbooks: A directory of Markdown files that overrides the configured one.
+            progress: Callback for progress messages.
+            model: An embedding model that overrides the configured one.
 
         Raises:
-            Malformed: there is no such folder.
+            Malformed: The runbook directory does not exist.
         """
         root = root_of(ledger) if ledger is not None else None
         self.runbooks = runbooks or (runbooks_of(root) if root is not None else None)
@@ -97,7 +97,7 @@ class RunLibrary:
         elif scribe is not None and scribe.exists():
             self._finder = ByMeaning(self._library, partial(_looked, scribe))
         self.left_out: tuple[str, ...] = ()
-        """What of the runbooks could not be read."""
+        """Notes on the runbook files that could not be read."""
         try:
             if self.runbooks is not None:
                 self.left_out = self._library.take_runbooks(self.runbooks, progress)
@@ -106,31 +106,34 @@ class RunLibrary:
             raise
 
     def take_incidents(self, incidents: Iterable[PastIncident]) -> None:
-        """Keep what the ledger's ``incidents`` teach."""
+        """Index the ledger's ``incidents`` and their recurring patterns."""
         self._library.take_incidents(incidents)
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the index."""
         self._library.close()
 
     def __len__(self) -> int:
         return len(self._library)
 
     def find(self, question: Question, most: int = 5) -> list[Found]:
-        """What fits ``question``, the best first."""
+        """Return the best matches for ``question``, best first."""
         return self._finder.find(question, most)
 
     @property
     def said(self) -> str:
-        """Who found the last runbooks by what they mean, or why nobody did; empty where nobody is to."""
+        """The provider of the last semantic search, or why it failed.
+
+        Empty if none is configured.
+        """
         return self._finder.said if isinstance(self._finder, ByMeaning | ByModel) else ""
 
     def runbook_for(self, incident: PastIncident) -> Entry | None:
-        """The runbook that helps with it; None where none is about it."""
+        """Return the runbook for ``incident``, or None if there is no clear match."""
         return self._library.runbook_for(incident)
 
     def place_of(self, entry: Entry) -> str:
-        """Where an entry can be read: a path, or a command."""
+        """Return the path or the command with which the user can read ``entry``."""
         match entry.source:
             case Source.RUNBOOK:
                 if self.runbooks is None or "://" in entry.key:
@@ -150,7 +153,7 @@ def _opened(model: str, progress: Callable[[str], None]) -> Encodes:
 
 
 def _looked(scribe: Path, lookup: Lookup) -> Hits:
-    """What the scribe at a socket finds in time."""
+    """Run a semantic search through the LLM worker's socket, with a timeout."""
     from engine.scribe.request_socket import have_looked
 
     try:

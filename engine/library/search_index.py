@@ -1,7 +1,8 @@
-"""All entries in one SQLite file, and the search through them.
+"""SQLite full-text index of runbooks, past incidents and patterns.
 
-Full-text search costs as much as the words that are looked for are common, not as much as what is found.
-So common ones are left out once rarer ones have enough to choose from: a small library is searched for all.
+The cost of a full-text search depends on how common the search terms are, not on the number of
+results. Common terms are therefore dropped once rarer ones match enough entries. A small index is
+searched for all terms.
 """
 
 import re
@@ -18,13 +19,16 @@ from engine.library.entry import Entry, Found, Question, Source
 from engine.library.terms import alike, words_of
 
 MOST_MATCHES = 12_000
-"""Entries that a search compares; the rarest word is looked for however many have it."""
+"""Maximum number of entries that a search scores.
+
+The rarest term is always searched, even if it matches more.
+"""
 OF_OTHER_WORDS = 0.7
-"""What those count that mean much the same as the words of a question, …"""
+"""Weight of a synonym match relative to a match of the query's own words."""
 FEW_WORDS = 5
-"""… and less where it has more words than so many: then it says itself what is meant."""
+"""Synonyms get less weight in queries longer than this, which are specific enough already."""
 MOST_COMPARED = 200
-"""Entries whose own words and other words are added up."""
+"""Maximum number of entries whose keyword and synonym scores are combined."""
 _HEADING = re.compile(r"(?:^|(?<=\s))#{1,6}\s+")
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS entries (
@@ -53,7 +57,11 @@ WHERE texts MATCH :match AND (:service = '' OR services = '' OR instr(services, 
     AND (:kind = '' OR kind IN ('', :kind)) AND (:source = '' OR source = :source)
 ORDER BY score, at_ms DESC, id LIMIT :most
 """
-"""A word counts four times as much in a title as in the text, and what names the service half as much again."""
+"""The search query.
+
+A match in the title counts four times as much as one in the body, and an entry for the requested
+service gets 1.5 times the score.
+"""
 _READ = """
 SELECT source, key, title, body, services, kind, at_ms, also, snippet(texts, 1, '', '', '…', 24)
 FROM texts JOIN entries ON id = texts.rowid WHERE texts MATCH ? AND texts.rowid = ?
@@ -69,17 +77,17 @@ CREATE VIRTUAL TABLE temp.stems USING fts5vocab (temp, asked, instance);
 
 
 class Marked(NamedTuple):
-    """An entry, and a mark that differs when it has changed."""
+    """A search entry with a version string that changes when the entry changes."""
 
     entry: Entry
     mark: str
 
 
 class Shelf:
-    """The entries in one file."""
+    """Full-text and vector index of search entries in one SQLite file."""
 
     def __init__(self, path: Path | None = None) -> None:
-        """Open the file at ``path``, begun anew where it is damaged; in memory without one."""
+        """Open the index at ``path``, recreating it if damaged. Without a path, use memory."""
         if path is None:
             self._db = sqlite3.connect(":memory:", isolation_level=None)
             self._db.executescript(_SCHEMA)
@@ -88,17 +96,17 @@ class Shelf:
         self._db.executescript(_ASKED)
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database."""
         self._db.close()
 
     def __len__(self) -> int:
         (count,) = self._db.execute("SELECT count(*) FROM entries").fetchone()
         return int(count)
 
-    # --- what is kept ---------------------------------------------------------------------------
+    # --- indexing ---------------------------------------------------------------------------------
 
     def marks(self, source: Source) -> dict[str, str]:
-        """By key, the mark of every entry of ``source``."""
+        """Return the version string of every entry of ``source``, by key."""
         return dict(
             self._db.execute("SELECT key, mark FROM entries WHERE source = ?", (source,)).fetchall()
         )
@@ -106,7 +114,7 @@ class Shelf:
     def change(
         self, source: Source, put: Iterable[Marked], gone: Collection[str] = frozenset()
     ) -> None:
-        """Put entries of ``source`` in, in place of older ones with the same key, and take others out."""
+        """Insert or replace the entries in ``put`` and delete the keys in ``gone``."""
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             for key in gone:
@@ -133,24 +141,24 @@ class Shelf:
         self._db.executemany("DELETE FROM texts WHERE rowid = ?", found)
         self._db.executemany("DELETE FROM vectors WHERE id = ?", found)
 
-    # --- what runbooks mean -----------------------------------------------------------------------
+    # --- embeddings -------------------------------------------------------------------------------
 
     def unread(self, model: str, most: int) -> list[tuple[int, str, str]]:
-        """Place, title and text of runbooks of which ``model`` has made no vector yet."""
+        """Return the row id, title and text of runbooks that ``model`` has not embedded yet."""
         return self._db.execute(_UNREAD, {"model": model, "most": most}).fetchall()
 
     def keep_vectors(self, model: str, vectors: Iterable[tuple[int, bytes]]) -> None:
-        """Keep what ``model`` has made of the runbooks at some places."""
+        """Store embeddings from ``model``, given as pairs of row id and vector."""
         rows = [(place, model, vector) for place, vector in vectors]
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
-            # Another process may have taken a runbook out meanwhile.
+            # Another process may have deleted a runbook in the meantime.
             self._db.executemany(
                 "INSERT OR REPLACE INTO vectors SELECT id, ?2, ?3 FROM entries WHERE id = ?1", rows
             )
 
     def vectors(self, model: str, question: Question, most: int) -> list[tuple[str, bytes]]:
-        """Key and vector of the runbooks that may be about what ``question`` is about."""
+        """Return the key and embedding of each runbook that passes the filters of ``question``."""
         values = {
             "model": model,
             "service": f"\n{question.service}\n" if question.service else "",
@@ -159,10 +167,10 @@ class Shelf:
         }
         return self._db.execute(_VECTORS, values).fetchall()
 
-    # --- what is found --------------------------------------------------------------------------
+    # --- searching --------------------------------------------------------------------------------
 
     def find(self, question: Question, most: int = 5) -> list[Found]:
-        """What fits ``question``, the best first."""
+        """Return the best matches for ``question``, best first."""
         asked = words_of(question.text)
         others = alike(asked)
         if not others:
@@ -185,8 +193,8 @@ class Shelf:
     def _matches(
         self, words: Sequence[str], question: Question, most: int, weight: float = 1.0
     ) -> tuple[str, dict[tuple[int, int], float]]:
-        """What was looked for, and how well it fits: by each entry's place, and when it was written."""
-        # Words have letters and digits only, so none can end its quotes.
+        """Search for ``words``. Return the FTS expression and the scores by (row id, time)."""
+        # Words contain only letters and digits, so they cannot escape the quotes.
         match = " OR ".join(f'"{word}"' for word in self._telling(words))
         if not match:
             return "", {}
@@ -201,7 +209,7 @@ class Shelf:
         return match, {(place, at_ms): -weight * score for place, at_ms, score in rows}
 
     def runbook(self, key: str) -> Entry | None:
-        """The runbook called ``key``; None where there is none."""
+        """Return the runbook with the given key, or None."""
         row = self._db.execute(_READ_ONE, (Source.RUNBOOK, key)).fetchone()
         return _entry(*row) if row is not None else None
 
@@ -212,11 +220,11 @@ class Shelf:
         return Found(entry, _tidy(excerpt, entry.title), score)
 
     def _telling(self, words: Sequence[str]) -> list[str]:
-        """Of ``words`` those that are known here, the rarest first, as many as are quickly compared."""
+        """Return the indexed words among ``words``, rarest first, up to the match limit."""
         self._db.execute("DELETE FROM temp.asked")
         self._db.executemany("INSERT INTO temp.asked (rowid, word) VALUES (?, ?)", enumerate(words))
         known = self._db.execute(
-            # Words of one stem are one: said three ways, it counts no more.
+            # Group by stem, so that three forms of one word count only once.
             "SELECT max(stems.doc) AS place, entries FROM temp.stems"
             " JOIN frequencies ON frequencies.term = stems.term GROUP BY stems.term ORDER BY entries, place"
         ).fetchall()
@@ -238,11 +246,11 @@ def _entry(
 
 
 def _tidy(excerpt: str, title: str) -> str:
-    """An excerpt in one line, without the marks of headings and without the title that stands above it."""
+    """Format an excerpt as one line, without heading markers or the leading title."""
     text = " ".join(_HEADING.sub("", excerpt).split())
     return text.removeprefix(title).strip() or text
 
 
 def mark_of(entry: Entry) -> str:
-    """A mark for what has none of its own."""
+    """Return a hash of an entry's content, for use as its version string."""
     return blake2b(msgspec.msgpack.encode(entry), digest_size=8).hexdigest()

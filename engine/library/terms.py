@@ -1,4 +1,4 @@
-"""Which words of a question are worth looking for (pure)."""
+"""Extraction of search terms and their synonyms from a query. No I/O."""
 
 import re
 from collections.abc import Iterable
@@ -7,7 +7,7 @@ from engine.library.markdown import in_words
 from engine.vocabulary import FaultKind
 
 MOST_WORDS = 64
-"""Of one question; the first ones, each once."""
+"""Maximum number of distinct terms taken from the start of a query."""
 _WORD = re.compile(r"\w+")
 _IDLE_TEXT = """
 a all an and any are as at be been by can do does for from had has have how i if in into is it its less more my no not
@@ -64,14 +64,17 @@ flapping unstable intermittent
 update updated upgrade rollout version
 """
 _ALIKE: dict[str, dict[str, None]] = {}
-"""By word, those that mean much the same to whoever runs services."""
+"""The synonyms of each word in operations vocabulary."""
 for _line in _ALIKE_TEXT.strip().splitlines():
     for _word in _line.split():
         _ALIKE.setdefault(_word, {}).update(dict.fromkeys(_line.split()))
 
 
 def words_of(question: str) -> tuple[str, ...]:
-    """The words that count, each once, in order; joined names whole and in their parts."""
+    """Return the distinct search terms of a query in order, without stop words.
+
+    A compound name is returned both whole and split into its parts.
+    """
     found: dict[str, None] = {}
     for word in _WORD.findall(question):
         for part in (word, *in_words(word).split()):
@@ -81,12 +84,12 @@ def words_of(question: str) -> tuple[str, ...]:
 
 
 def alike(words: Iterable[str]) -> tuple[str, ...]:
-    """Other words that a runbook may use where a question has ``words``."""
+    """Return the synonyms that a runbook may use for ``words``."""
     words = tuple(words)
     found = {other: None for word in words for other in _ALIKE.get(word, _ALIKE.get(word[:-1], ()))}
     return tuple(it for it in found if it not in words)
 
 
 def said_of(kind: str) -> str:
-    """What people call a fault of this kind; empty for one that is not known."""
+    """Return common keywords for a fault kind, or an empty string if the kind is unknown."""
     return _SAID_OF[FaultKind(kind)] if kind in tuple(FaultKind) else ""

@@ -1,6 +1,6 @@
-"""The Model Context Protocol, both ways.
+"""Model Context Protocol (MCP) server and client.
 
-``server`` answers a user's own assistant with what ``engine.assistant`` offers. ``foreign`` asks other people's
-servers, and calls no tool that the settings do not name. The official package would bring thirty others for
-what ``messages`` does.
+``engine.mcp.server`` offers the tools of ``engine.assistant`` to a user's AI assistant.
+``engine.mcp.foreign`` queries external servers and calls only the tools listed in the settings. The
+official SDK is not used because it would add 30 dependencies for what ``engine.mcp.messages`` does.
 """

@@ -1,4 +1,4 @@
-"""A conversation with one foreign server: what it offers, and one call after the other."""
+"""MCP client for one external server: lists its tools and calls them sequentially."""
 
 from contextlib import suppress
 from typing import Any
@@ -10,37 +10,38 @@ from engine.mcp import messages, stateless
 from engine.mcp.wires import Wire
 
 MOST_PAGES = 20
-"""Of its list of tools."""
+"""Maximum number of pages read from a server's tool list."""
 _NAME = {"name": "incident-commander", "version": "1"}
 
 
 class Refused(Malformed):
-    """A server's answer is that it does not answer this."""
+    """The MCP server responded with a JSON-RPC error."""
 
     def __init__(self, fault: messages.Fault) -> None:
-        """Say why in its own words."""
+        """Use the server's error message as the exception message."""
         super().__init__(fault.message)
         self.fault = fault
 
 
 class Client:
-    """A conversation with one server."""
+    """A client session with one MCP server."""
 
     def __init__(self, wire: Wire) -> None:
-        """Talk by ``wire``."""
+        """Use ``wire`` as the transport."""
         self._wire = wire
         self._number = 0
         self._about: dict[str, Any] = {}
-        """What each request says of us, where there is no greeting."""
+        """Client metadata sent with each request in the stateless revision, which has no handshake."""
         self._forms: dict[str, dict[str, Any]] = {}
 
     async def hello(self) -> None:
-        """Begin: greet it, or find that it wants no greeting.
+        """Perform the ``initialize`` handshake, or fall back to the stateless revision.
 
-        Older servers need not answer what they do not know, so the greeting comes first: newer ones refuse it.
+        The handshake is tried first because older servers may ignore unknown requests, whereas
+        newer ones reject the handshake explicitly.
 
         Raises:
-            Malformed: it speaks no revision that we do.
+            Malformed: The server supports no protocol revision that this client does.
         """
         greeting = {
             "protocolVersion": messages.VERSIONS[0],
@@ -69,7 +70,7 @@ class Client:
             raise Malformed(f"it speaks MCP {known} only")
 
     async def tools(self) -> dict[str, dict[str, Any]]:
-        """By name, the form of the arguments of every tool that it offers."""
+        """Return the input schema of each of the server's tools, by tool name."""
         found: dict[str, dict[str, Any]] = {}
         params: dict[str, Any] = {}
         for _ in range(MOST_PAGES):
@@ -77,7 +78,7 @@ class Client:
             tools = page.get("tools")
             for it in tools if isinstance(tools, list) else []:
                 if isinstance(it, dict) and isinstance(it.get("inputSchema"), dict):
-                    with suppress(Malformed):  # Such a tool is to be left out.
+                    with suppress(Malformed):  # Skip tools with invalid header annotations.
                         if self._about:
                             stateless.mirrored(it["inputSchema"])
                         found[str(it.get("name"))] = it["inputSchema"]
@@ -88,14 +89,14 @@ class Client:
         return found
 
     async def call(self, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """What ``tool`` answers."""
+        """Call ``tool`` and return its result."""
         return await self.ask("tools/call", {"name": tool, "arguments": arguments})
 
     async def ask(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
-        """The result of one request.
+        """Send one request and return its result.
 
         Raises:
-            Malformed: it refused, ended, or said what is no message.
+            Malformed: The server returned an error, disconnected or sent an invalid message.
         """
         self._number += 1
         asked = messages.request(self._number, method, {**params, **self._about})
@@ -114,7 +115,7 @@ class Client:
                 return result
 
     async def _decline(self, asked: messages.Message) -> None:
-        """It may ask whether we live. Whatever else it wants (a model, files) it does not get."""
+        """Answer a ping from the server, and reject its other requests, such as for a model or files."""
         if asked.method == "ping":
             await self._wire.send(messages.answer(asked.id, {}))
         elif asked.id is not msgspec.UNSET:

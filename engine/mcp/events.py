@@ -1,30 +1,30 @@
-"""Server-sent events, line by line, as the HTML standard reads them (pure)."""
+"""Line-by-line parser for server-sent events, following the HTML standard. No I/O."""
 
 from engine.codec import Malformed
 from engine.mcp import messages
 
 MOST_PAUSE_S = 60.0
 _MOST_ID = 1_024
-"""Of an event's name, which goes into a header."""
+"""Maximum length of an event id, which is sent back in an HTTP header."""
 
 
 class Events:
-    """What one stream says, over as many connections as it takes."""
+    """Parser state for one event stream, kept across reconnections."""
 
     def __init__(self) -> None:
-        """Nothing has come yet."""
+        """Start with no events received."""
         self.last = ""
-        """The name of the newest event, from which the server can go on; empty where it gives none."""
+        """The id of the last event, used to resume the stream. Empty if the server sends no ids."""
         self.pause_s = 1.0
-        """How long to wait before asking it to go on."""
+        """Seconds to wait before reconnecting."""
         self._data: list[bytes] = []
         self._size = 0
 
     def take(self, line: bytes) -> bytes:
-        """The data of the event that ``line`` ends; empty while there is none.
+        """Parse one line. Return the event's data if the line completes an event, else empty bytes.
 
         Raises:
-            Malformed: the event is too long.
+            Malformed: The event is too long.
         """
         field, _, value = line.rstrip(b"\r\n").partition(b":")
         value = value.removeprefix(b" ")
@@ -41,11 +41,11 @@ class Events:
             case b"retry" if value.isdigit() and len(value) < 9:
                 self.pause_s = min(int(value) / 1_000, MOST_PAUSE_S)
             case _:
-                pass  # Comments, and what an event is called.
+                pass  # Ignore comments and the event type.
         return b""
 
     def cut_off(self) -> None:
-        """Forget the event that a connection's end left unfinished: it comes again."""
+        """Discard the incomplete event after a disconnect. The server will resend it."""
         self._data.clear()
         self._size = 0
 

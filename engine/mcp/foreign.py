@@ -1,7 +1,7 @@
-"""Asks other people's servers about an incident: the tools that the settings name, and no other.
+"""Queries to external MCP servers about an incident, limited to the configured tools.
 
-This is the port for whoever wants to know what they say: the command ``main.py mcp ask``, and briefings.
-No model chooses a tool or an argument, and what comes back is data (``engine.mcp.told``).
+``main.py mcp ask`` and the LLM briefings use this module. No LLM chooses a tool or an argument, and
+results are treated as untrusted data (``engine.mcp.told``).
 """
 
 import asyncio
@@ -16,11 +16,11 @@ from engine.mcp.told import Told, short, silent, told
 from engine.stream.past import PastIncident
 
 BEFORE_MS = 600_000
-"""What a tool is asked about begins so long before the incident was noticed."""
+"""The time range passed to a tool starts this long before the incident was detected."""
 
 
 def case_of(incident: PastIncident, now_ms: int) -> Case:
-    """What tools are asked about ``incident``."""
+    """Return the values of ``incident`` that can be substituted into tool arguments."""
     return Case(
         incident=incident.key,
         service=incident.service or next(iter(incident.services), ""),
@@ -32,16 +32,19 @@ def case_of(incident: PastIncident, now_ms: int) -> Case:
 
 
 async def ask_all(servers: Mapping[str, ForeignServer], case: Case) -> Sequence[Told]:
-    """What every listed tool says about ``case``, in the order of the settings; a failure is an answer too."""
+    """Call every configured tool for ``case`` and return the results in the settings' order.
+
+    A failed call produces a result that contains the error.
+    """
     found = await asyncio.gather(*(_ask(name, server, case) for name, server in servers.items()))
     return [it for answers in found for it in answers]
 
 
 async def offered_by(server: ForeignServer) -> Collection[str]:
-    """The names of all tools that ``server`` has.
+    """Return the names of all tools that ``server`` offers.
 
     Raises:
-        Malformed: it cannot be asked.
+        Malformed: The server cannot be queried.
     """
     try:
         async with (
@@ -76,7 +79,7 @@ async def _ask(name: str, server: ForeignServer, case: Case) -> list[Told]:
             async with _greeted(server) as client:
                 offered = await client.tools()
                 for tool in server.tools:
-                    # One by one: what was answered before the time is up stays.
+                    # Append one at a time, so that results received before a timeout are kept.
                     answers.append(await _call(name, server, tool, case, client, offered))  # noqa: PERF401
     except TimeoutError:
         why_not = f"it took more than {server.timeout_s:g} s"

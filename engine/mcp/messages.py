@@ -1,4 +1,4 @@
-"""JSON-RPC 2.0 as MCP uses it: one message a line, or several in a list (pure)."""
+"""JSON-RPC 2.0 messages as used by MCP: one message or one batch per line. No I/O."""
 
 from typing import Any
 
@@ -8,13 +8,19 @@ from engine import bounded_json
 from engine.codec import Malformed
 
 MAX_BYTES = 4 << 20
-"""Of one message."""
+"""Maximum size of one message."""
 MAX_VALUES = 100_000
-"""In one: a hundred tools with all that they take have 20,000."""
+"""Maximum number of JSON values in one message.
+
+A list of 100 tools with schemas has about 20,000.
+"""
 VERSIONS = ("2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05")
-"""Revisions that begin with a greeting, the newest first. The one after them is in ``engine.mcp.stateless``."""
+"""Protocol revisions that start with a handshake, newest first.
+
+The later revision is in ``engine.mcp.stateless``.
+"""
 MOST_AT_ONCE = 100
-"""Messages in one list."""
+"""Maximum number of messages in one batch."""
 PARSE_ERROR, INVALID_REQUEST, NO_SUCH_METHOD, INVALID_PARAMS = -32700, -32600, -32601, -32602
 RESOURCE_NOT_FOUND = -32002
 
@@ -23,7 +29,7 @@ Id = int | str | msgspec.UnsetType | None
 
 
 class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Why a request could not be answered."""
+    """The error object of a JSON-RPC response."""
 
     code: int
     message: str
@@ -31,11 +37,14 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Message(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A request, a notification, or an answer to one."""
+    """A JSON-RPC request, notification or response."""
 
     jsonrpc: str = ""
     id: Id = msgspec.UNSET
-    """Absent from a notification; null in the answer to what could not be read."""
+    """The request id.
+
+    It is absent in a notification, and null in the response to an unparsable request.
+    """
     method: str = ""
     params: dict[str, Any] = {}
     result: dict[str, Any] | None = None
@@ -43,45 +52,45 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def request(number: int, method: str, params: dict[str, Any]) -> Message:
-    """A question that the other side has to answer."""
+    """Build a JSON-RPC request with the id ``number``."""
     return Message("2.0", number, method, params)
 
 
 def notification(method: str) -> Message:
-    """A word that nobody answers."""
+    """Build a JSON-RPC notification, which gets no response."""
     return Message("2.0", method=method)
 
 
 def answer(to: Id, result: dict[str, Any]) -> Message:
-    """What a request led to."""
+    """Build the successful response to the request with the id ``to``."""
     return Message("2.0", to, result=result)
 
 
 def failure(to: Id, code: int, message: str, data: object = None) -> Message:
-    """Why a request led to nothing."""
+    """Build the error response to the request with the id ``to``."""
     return Message("2.0", to, error=Fault(code, message, data))
 
 
 def read(line: bytes) -> Message:
-    """The message in ``line``.
+    """Parse ``line`` as a single JSON-RPC message.
 
     Raises:
-        Malformed: it is none.
+        Malformed: The line is not a valid message.
     """
     return _message(_parsed(line))
 
 
 def read_all(line: bytes) -> list[Message]:
-    """The messages in ``line``, which may hold several in a list: revision 2025-03-26 allows that.
+    """Parse ``line`` as one message or as a batch, which revision 2025-03-26 allows.
 
     Raises:
-        Malformed: it holds none, or too many.
+        Malformed: The line has no valid message, or too many messages.
     """
     return [_message(it) for it in _parts(line)]
 
 
 def heard(line: bytes) -> list[Message]:
-    """As ``read_all``, from a server that was asked: one notification that nobody can read costs no answer."""
+    """Parse a server's messages, skipping invalid notifications so that no response is lost."""
     return [_message(it) for it in _parts(line) if not _is_notification(it) or _is_message(it)]
 
 
@@ -104,10 +113,10 @@ def _parsed(line: bytes) -> object:
 
 
 def _message(found: object) -> Message:
-    """What was ``found`` as a message.
+    """Convert parsed JSON to a message, treating null and empty lists as absent fields.
 
-    Many write null for what there is not, which JSON-RPC knows of ids alone, and PHP an empty list for an
-    empty object.
+    Many servers send null for absent fields, although JSON-RPC allows it only for ids. PHP servers
+    send an empty list for an empty object.
     """
     if isinstance(found, dict):
         found = {key: it for key, it in found.items() if key == "id" or it not in (None, [])}
@@ -129,10 +138,10 @@ def _is_message(found: object) -> bool:
 
 
 def written(message: Message) -> bytes:
-    """``message`` as a line."""
+    """Encode ``message`` as one line of JSON."""
     return msgspec.json.encode(message) + b"\n"
 
 
 def too_long() -> Malformed:
-    """Why what a server says is not read to its end."""
+    """Return the error for a server response that exceeds the size limit."""
     return Malformed(f"it answered more than {MAX_BYTES >> 20} MiB at once")

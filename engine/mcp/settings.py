@@ -1,4 +1,4 @@
-"""Which tools of other people's servers may be called, and with what (pure)."""
+"""Settings for external MCP servers: the allowed tools and their arguments. No I/O."""
 
 import re
 from collections.abc import Mapping
@@ -10,28 +10,31 @@ import msgspec
 from engine.codec import Malformed
 
 PLACES = ("incident", "service", "kind", "title", "since", "until", "since_ms", "until_ms")
-"""What an argument can have between braces."""
+"""The placeholder names that a tool argument may contain in braces."""
 _PLACE = re.compile(r"\{(\w*)\}")
 
 
 class ForeignServer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One server, and the tools of it that may be called. No other ever is."""
+    """Settings of one external MCP server. Only the tools listed here are ever called."""
 
     tools: Annotated[dict[str, dict[str, Any]], msgspec.Meta(min_length=1)]
-    """By name, the arguments: ``{ service = "{service}", limit = 50 }``."""
+    """The arguments of each tool, by tool name, such as ``{ service = "{service}", limit = 50 }``."""
     command: tuple[str, ...] = ()
-    """Program and arguments, without a shell; it talks on standard input and output."""
+    """The program and arguments of a stdio server. No shell is used."""
     environment: tuple[str, ...] = ()
-    """Names of variables that it gets beside PATH, HOME and LANG; it sees no others."""
+    """Environment variables passed to the server in addition to PATH, HOME and LANG.
+
+    No others are passed.
+    """
     url: Annotated[str, msgspec.Meta(pattern=r"^(https?://[^\s/].*)?$")] = ""
-    """Or where it is."""
+    """The URL of an HTTP server, as an alternative to ``command``."""
     token_variable: str = ""
-    """The variable that holds what is shown to it there."""
+    """The environment variable that holds the token for the HTTP server."""
     timeout_s: Annotated[float, msgspec.Meta(gt=0, le=300)] = 30.0
-    """For all of its tools together."""
+    """Timeout for all of the server's tool calls together."""
 
     def __post_init__(self) -> None:
-        """Refuse what names no server, or two, and a place that nobody fills."""
+        """Require exactly one of ``command`` and ``url``, and reject unknown placeholders."""
         if bool(self.command) == bool(self.url):
             raise ValueError("name command or url, and not both")
         for tool, arguments in self.tools.items():
@@ -42,7 +45,10 @@ class ForeignServer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Case(msgspec.Struct, frozen=True):
-    """What a tool is asked about: values of our own, none of a model's or of telemetry's making."""
+    """The incident values substituted into tool arguments.
+
+    None comes from an LLM or raw telemetry.
+    """
 
     incident: str
     service: str
@@ -53,7 +59,7 @@ class Case(msgspec.Struct, frozen=True):
 
 
 def arguments_for(case: Case, written: Mapping[str, Any]) -> dict[str, Any]:
-    """The arguments of one call: as they are written, with what ``case`` is in its places."""
+    """Return the configured arguments ``written`` with placeholders filled in from ``case``."""
     values: dict[str, Any] = {
         **msgspec.structs.asdict(case),
         "since": _iso(case.since_ms),
@@ -64,7 +70,7 @@ def arguments_for(case: Case, written: Mapping[str, Any]) -> dict[str, Any]:
         match value:
             case str():
                 whole = _PLACE.fullmatch(value)
-                # A place alone keeps its type: a number stays one.
+                # A value that is only a placeholder keeps its type, so a number stays a number.
                 return (
                     values[whole[1]] if whole else _PLACE.sub(lambda it: str(values[it[1]]), value)
                 )
@@ -79,10 +85,10 @@ def arguments_for(case: Case, written: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def objection_to(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> None:
-    """See to it that a tool takes ``arguments``, as far as its schema is plain about it.
+    """Check ``arguments`` against the required names and simple types in a tool's schema.
 
     Raises:
-        Malformed: one is missing or of another type; says which.
+        Malformed: An argument is missing, unknown or of the wrong type. The message names it.
     """
     properties = schema.get("properties")
     properties = properties if isinstance(properties, dict) else {}

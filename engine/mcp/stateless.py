@@ -1,4 +1,7 @@
-"""Revision 2026-07-28: no greeting, each request says by itself who asks and in which revision (pure)."""
+"""MCP revision 2026-07-28, which has no handshake. No I/O.
+
+Each request carries the client's identity and the protocol revision.
+"""
 
 import base64
 import re
@@ -12,7 +15,7 @@ REVISION = "2026-07-28"
 PREFIX = "io.modelcontextprotocol/"
 VERSION, CAPABILITIES = f"{PREFIX}protocolVersion", f"{PREFIX}clientCapabilities"
 UNSUPPORTED = -32022
-"""The error of a server that does not speak the revision of a request; it lists those that it does."""
+"""Error code for an unsupported protocol revision. The error data lists the supported ones."""
 COMPLETE = "complete"
 _MARK = "x-mcp-header"
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
@@ -21,12 +24,15 @@ _ENCODED = re.compile(r"=\?base64\?.*\?=", re.DOTALL)
 
 
 def said_by(client: Mapping[str, str]) -> dict[str, Any]:
-    """What each request of ``client`` has in ``_meta``."""
+    """Return the ``_meta`` object that ``client`` sends with every request."""
     return {VERSION: REVISION, f"{PREFIX}clientInfo": dict(client), CAPABILITIES: {}}
 
 
 def headers_of(asked: Message, schema: Mapping[str, Any]) -> dict[str, str]:
-    """What an HTTP request repeats of its message; ``schema`` is that of the arguments of the tool it calls."""
+    """Return the HTTP headers that mirror fields of the request ``asked``.
+
+    ``schema`` is the input schema of the tool being called.
+    """
     about = asked.params.get("_meta", {})
     if VERSION not in about:
         return {}
@@ -43,10 +49,10 @@ def headers_of(asked: Message, schema: Mapping[str, Any]) -> dict[str, str]:
 
 
 def mirrored(schema: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
-    """By name, where the arguments stand that go into headers too.
+    """Return the path of each argument that must also be sent as a header, by header name.
 
     Raises:
-        Malformed: it marks one that cannot.
+        Malformed: The schema has an invalid ``x-mcp-header`` annotation.
     """
     found: dict[str, tuple[str, ...]] = {}
     for path, part in _reached(schema, ()):
@@ -75,7 +81,7 @@ def _reached(
 
 
 def _marked(value: object) -> Generator[None]:
-    """Each mark anywhere."""
+    """Yield once for each ``x-mcp-header`` annotation at any depth of ``value``."""
     if isinstance(value, list):
         for it in value:
             yield from _marked(it)

@@ -1,4 +1,4 @@
-"""How messages get to a foreign server and back: by a process's standard input and output, or by HTTP."""
+"""MCP client transports: a child process's stdin and stdout, or HTTP."""
 
 import asyncio
 import os
@@ -21,57 +21,63 @@ from engine.whole_answer import up_to
 _ALWAYS = ("PATH", "HOME", "LANG")
 _SESSION, _VERSION = "Mcp-Session-Id", "MCP-Protocol-Version"
 _TOLD = 8_192
-"""Bytes of a refusal that are read: who shortens it must first see a secret whole, or he would not know it."""
+"""Number of bytes read from an error message.
+
+It is large so that redaction sees a whole secret before the text is truncated.
+"""
 NO_HEADERS: Mapping[str, str] = {}
 _LEAST_PAUSE_S = 0.1
-"""Before a stream is asked for again, whatever its server says."""
+"""Minimum delay before reconnecting to an event stream, regardless of the server's retry value."""
 
 
 class Wire(Protocol):
-    """A connection with one server."""
+    """A connection to one MCP server."""
 
     async def send(self, message: Message, headers: Mapping[str, str] = NO_HEADERS) -> None:
-        """Send ``message``, with ``headers`` where there are such.
+        """Send ``message``, with ``headers`` if the transport supports them.
 
         Raises:
-            Malformed: it does not arrive; says why.
+            Malformed: The message could not be delivered.
         """
         ...
 
     async def receive(self) -> Message:
-        """The next message.
+        """Return the next message from the server.
 
         Raises:
-            Malformed: none will come, or it is none.
+            Malformed: The connection ended or the data is not a valid message.
         """
         ...
 
 
-# --- a process ------------------------------------------------------------------------------------
+# --- stdio ----------------------------------------------------------------------------------------
 
 
 class Pipes:
-    """A server that is a process of ours: one message a line."""
+    """Transport to an MCP server that runs as a child process, with one message per line."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Talk by ``reader`` and ``writer``."""
+        """Use the child's stdout ``reader`` and stdin ``writer``."""
         self._reader, self._writer = reader, writer
         self._waiting: list[Message] = []
         self._printed: Malformed | None = None
-        """Why the first line was no message that its program printed past the protocol."""
+        """The error for the first output line that was not a JSON-RPC message, if any."""
 
     async def send(
         self,
         message: Message,
         headers: Mapping[str, str] = NO_HEADERS,
     ) -> None:
-        """Write it; of a server that has ended, ``receive`` tells what it said last."""
+        """Write ``message`` to the server.
+
+        If the server has exited, ``receive`` reports the error.
+        """
         with suppress(BrokenPipeError, ConnectionResetError):
             self._writer.write(messages.written(message))
             await self._writer.drain()
 
     async def receive(self) -> Message:
-        """Read the next one."""
+        """Read the next message from the server."""
         while not self._waiting:
             try:
                 line = await self._reader.readline()
@@ -89,10 +95,12 @@ class Pipes:
 
 @asynccontextmanager
 async def process(command: Sequence[str], environment: Collection[str]) -> AsyncGenerator[Wire]:
-    """The server that ``command`` starts; it sees only the variables in ``environment``, and ends here.
+    """Start the server ``command``, yield its transport, and stop the server on exit.
+
+    The server gets only PATH, HOME, LANG and the variables named in ``environment``.
 
     Raises:
-        Malformed: it cannot be started.
+        Malformed: The server cannot be started.
     """
     seen = {name: os.environ[name] for name in (*_ALWAYS, *environment) if name in os.environ}
     with TemporaryFile() as complaints:
@@ -104,7 +112,7 @@ async def process(command: Sequence[str], environment: Collection[str]) -> Async
 
 
 def _last_words(complaints: IO[bytes]) -> str:
-    """The last line that a server wrote beside its messages: most say there why they end."""
+    """Format the last line of a server's stderr, which usually explains why it exited."""
     complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _TOLD))
     lines = complaints.read().decode(errors="replace").strip().splitlines()
     return f"; it said: {lines[-1]}" if lines else ""
@@ -139,10 +147,13 @@ async def _child(
 
 
 class Posts:
-    """A server behind a URL ("streamable HTTP"): each request is a POST, its answer JSON or a stream of events."""
+    """MCP "streamable HTTP" transport.
+
+    Each request is a POST, answered by JSON or an event stream.
+    """
 
     def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
-        """Post to ``url``."""
+        """Send requests to ``url`` using ``session``."""
         self._session, self._url = session, url
         self._headers: dict[str, str] = {}
         self._response: aiohttp.ClientResponse | None = None
@@ -150,7 +161,7 @@ class Posts:
         self._waiting: list[Message] = []
 
     async def send(self, message: Message, headers: Mapping[str, str] = NO_HEADERS) -> None:
-        """Post it; the answer to a request is read by ``receive``."""
+        """POST ``message`` to the server. Use ``receive`` to read the response."""
         response = await self._asked(
             "POST", {**self._headers, **headers}, messages.written(message)
         )
@@ -176,7 +187,7 @@ class Posts:
         self, method: str, headers: Mapping[str, str], body: bytes | None = None
     ) -> aiohttp.ClientResponse:
         try:
-            # A redirect could lead the token elsewhere.
+            # A redirect could leak the token to another host.
             return await self._session.request(
                 method, self._url, data=body, headers=headers, allow_redirects=False
             )
@@ -184,7 +195,7 @@ class Posts:
             raise Malformed(f"{self._url} cannot be reached: {error}") from None
 
     async def receive(self) -> Message:
-        """The next message of the answer."""
+        """Return the next message of the current response."""
         while not self._waiting:
             self._waiting = messages.heard(await self._more())
         return self._heard(self._waiting.pop(0))
@@ -204,10 +215,10 @@ class Posts:
         return body
 
     async def _event(self) -> bytes:
-        """The data of the next event that has any.
+        """Return the data of the next non-empty server-sent event.
 
-        A server may end the connection before it has answered: from the last event that it named it can be asked
-        to go on. How long that may take, the caller says.
+        If the server closes the connection before it has answered, the stream is resumed from the
+        last event id. The caller must set the timeout.
         """
         while self._response is not None:
             why = "it ended in the middle of a request"
@@ -237,11 +248,11 @@ class Posts:
     def _heard(self, message: Message) -> Message:
         version = (message.result or {}).get("protocolVersion")
         if isinstance(version, str):
-            self._headers[_VERSION] = version  # All that follows has to say so.
+            self._headers[_VERSION] = version  # All later requests must send this header.
         return message
 
     def close(self) -> None:
-        """Let go of the answer that was read last."""
+        """Close the current HTTP response."""
         if self._response is not None:
             self._response.close()
             self._response = None
@@ -249,10 +260,10 @@ class Posts:
 
 @asynccontextmanager
 async def behind(url: str, token_variable: str) -> AsyncGenerator[Wire]:
-    """The server at ``url``, which is shown the token in the variable ``token_variable``, if that is named.
+    """Yield a transport to ``url``, with the bearer token from ``token_variable`` if that is set.
 
     Raises:
-        Malformed: there is no such variable.
+        Malformed: The environment variable is missing or empty.
     """
     headers = {"Accept": "application/json, text/event-stream", "Content-Type": "application/json"}
     if token_variable:
@@ -271,7 +282,7 @@ async def behind(url: str, token_variable: str) -> AsyncGenerator[Wire]:
 
 
 def _refusal(said: bytes, asked: Message) -> Message | None:
-    """The answer of a server that refuses by the protocol, whatever HTTP calls it."""
+    """Return the JSON-RPC error in the body of an HTTP error response, or None."""
     try:
         found = messages.read(said)
     except Malformed:

@@ -1,4 +1,5 @@
-"""The scribe: a process that has language models write, and can do nothing else (``docs/models.md``).
+"""The LLM worker: a process whose only job is to call language models (``docs/models.md``).
 
-It alone holds the models' credentials. It has no key that the council knows, so no model can act.
+It is the only process that holds the LLM credentials. It has no signing key that the state machine
+accepts, so an LLM cannot take any action.
 """

@@ -1,4 +1,4 @@
-"""What Bedrock says when it does not answer, in words with the remedy (pure)."""
+"""Translation of Amazon Bedrock errors into messages that include the fix. No I/O."""
 
 from engine.scribe.model import NotWritten
 
@@ -32,13 +32,13 @@ _SAID = {
     "model identifier is invalid": "this region does not know the {thing}: a profile can be called from its own "
     "geography alone, one that begins with global. from everywhere",
 }
-"""By words in what AWS says, the remedy: one code stands for many reasons."""
+"""Fixes keyed by a phrase in the AWS error message, because one error code can have many causes."""
 
 
 def refused(
     code: str, thing: str = "model", action: str = "bedrock:InvokeModel", said: str = ""
 ) -> NotWritten:
-    """Why a call failed to which AWS answered with ``code``, and ``said`` why."""
+    """Build the exception for a failed Bedrock call from the AWS ``code`` and message ``said``."""
     words = said.lower()
     known = next((it for part, it in _SAID.items() if part in words), _REMEDIES.get(code, ""))
     remedy = known.format(thing=thing, action=action)

@@ -1,6 +1,8 @@
-"""What models cost: each call is reserved at its worst before it is made, and settled by what was billed.
+"""LLM cost accounting and budget enforcement, stored in a SQLite file.
 
-One file that outlives the scribe. A call that it was killed in stays reserved, so nothing is ever spent unseen.
+The worst-case cost of each call is reserved before the call and replaced by the billed cost
+afterwards. If the LLM worker is killed during a call, the reservation remains, so no spending goes
+unrecorded.
 """
 
 from datetime import UTC, datetime
@@ -31,53 +33,53 @@ CREATE INDEX IF NOT EXISTS by_time ON calls (at_ms);
 
 
 class Call(msgspec.Struct, frozen=True):
-    """One call, before it is made."""
+    """An LLM call for which budget is to be reserved."""
 
     asked: str
-    """The same for all calls of one order."""
+    """The request id, shared by all calls made for one request."""
     incident: str
     task: str
     tier: str
     model: str
     worst: int
-    """Billionths of a dollar."""
+    """The worst-case cost, in billionths of a dollar."""
     compares: bool = False
-    """Whether it only measures what another model's answer is worth."""
+    """Whether the call is made only to compare the quality of two models."""
 
 
 class Settled(msgspec.Struct, frozen=True):
-    """What came of it."""
+    """The outcome and cost of a finished LLM call."""
 
     verdict: str
-    """``accepted``, ``refused`` by the checks, or ``failed``."""
+    """One of ``accepted``, ``refused`` (the answer failed validation) or ``failed``."""
     why: str = ""
     usage: Usage | None = None
-    """None where nobody says: then the worst case stays."""
+    """The billed tokens, or None if unknown. In that case the worst-case cost remains recorded."""
     cost: int = 0
     strong_cost: int = 0
-    """What the strong model would have cost for the same tokens."""
+    """What the fallback model would have cost for the same tokens."""
     cause: str = ""
 
 
 class Line(msgspec.Struct, frozen=True):
-    """All that was asked for one task."""
+    """Request counts and costs for one type of LLM task."""
 
     task: str
     models: str
-    """Whoever wrote an accepted answer."""
+    """The models that wrote accepted answers."""
     asked: int
     accepted: int
     cost_usd: float
-    """Refused answers included."""
+    """Total cost in dollars, including rejected answers."""
     strong_usd: float
-    """What the strong model alone would have cost, for as many tokens."""
+    """What the same tokens would have cost with only the fallback model."""
     judged: int = 0
-    """Accepted answers of which a reader said whether they helped."""
+    """Number of accepted answers that a user rated as helpful or not."""
     helped: int = 0
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """Answers that the strong model was asked for too, only to compare."""
+    """Statistics on the sampled requests that were also sent to the fallback model for comparison."""
 
     asked: int = 0
     strong_accepted: int = 0
@@ -85,19 +87,22 @@ class Comparison(msgspec.Struct, frozen=True):
 
 
 class Accounts:
-    """The file."""
+    """SQLite store of LLM calls and their costs, which enforces the budget."""
 
     def __init__(self, path: Path) -> None:
-        """Open it, or begin it."""
+        """Open the database at ``path``, creating it if necessary."""
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._db = open_or_begin(path, _SCHEMA)
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database."""
         self._db.close()
 
     def reserve(self, call: Call, most: Most, now_ms: int) -> int | str:
-        """The number under which ``call`` may be made, or why there is no money for it."""
+        """Reserve budget for ``call``.
+
+        Return the call's id, or an error text if it is over budget.
+        """
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             if call.worst and (why := self._too_dear(call, most, now_ms)):
@@ -129,7 +134,10 @@ class Accounts:
         return ""
 
     def settle(self, number: int, it: Settled) -> None:
-        """Note what call ``number`` came to; without a usage its worst case stays."""
+        """Record the outcome of call ``number``.
+
+        If usage is unknown, the worst-case cost remains.
+        """
         usage = it.usage
         with self._db:
             self._db.execute(
@@ -149,12 +157,15 @@ class Accounts:
             )
 
     def cost_of(self, asked: str) -> int:
-        """What one order has cost so far, in billionths of a dollar; comparisons are not its own."""
+        """Return a request's cost so far in billionths of a dollar, excluding comparison calls."""
         query = "SELECT coalesce(sum(cost), 0) FROM calls WHERE asked = ? AND NOT compares"
         return int(self._db.execute(query, (asked,)).fetchone()[0])
 
     def judge(self, *, helped: bool) -> str:
-        """Note whether the last answer that was shown ``helped`` its reader; its task, empty where there is none."""
+        """Record whether the last accepted answer helped.
+
+        Return its task, or "" if there is none.
+        """
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             last = self._db.execute(
@@ -169,12 +180,12 @@ class Accounts:
     # --- reports ------------------------------------------------------------------------------------
 
     def spent_usd(self, since_ms: int) -> float:
-        """Everything since then, reserved calls included."""
+        """Return the dollars spent since ``since_ms``, including reservations."""
         found = self._db.execute("SELECT sum(cost) FROM calls WHERE at_ms >= ?", (since_ms,))
         return (found.fetchone()[0] or 0) / NANO
 
     def lines(self, since_ms: int) -> list[Line]:
-        """What each task cost."""
+        """Return the usage and cost of each task type since ``since_ms``."""
         rows = self._db.execute(
             "SELECT task, coalesce(group_concat(DISTINCT model), ''), count(*), sum(good), sum(cost), "
             "sum(strong), count(helped), coalesce(sum(helped), 0) FROM (SELECT asked, task, max(verdict = 'accepted') AS good, sum(cost) AS cost, "
@@ -189,7 +200,7 @@ class Accounts:
         ]
 
     def refusals(self, since_ms: int) -> list[tuple[str, int]]:
-        """Why answers were not shown, the most frequent reason first."""
+        """Return the five most frequent reasons why answers were not shown, with their counts."""
         return self._db.execute(
             "SELECT why, count(*) AS often FROM calls WHERE at_ms >= ? AND why != '' "
             "GROUP BY why ORDER BY often DESC, why LIMIT 5",
@@ -197,7 +208,7 @@ class Accounts:
         ).fetchall()
 
     def comparison(self, since_ms: int) -> Comparison:
-        """How the strong model answered what a cheap one had answered well enough."""
+        """Return how the fallback model's answers compared with accepted answers of the cheap model."""
         row = self._db.execute(
             "SELECT count(*), sum(strong.verdict = 'accepted'), sum(strong.cause = cheap.cause) "
             "FROM calls AS strong JOIN calls AS cheap ON cheap.asked = strong.asked "
@@ -209,14 +220,14 @@ class Accounts:
 
 
 def accounts_of(paths: RunPaths) -> Path:
-    """Where the run at ``paths`` counts money: in its own folder, and all rehearsals together in one place."""
+    """Return the path of the cost database: in the data directory, or one shared by all demos."""
     if paths.settings.exists():
         return paths.scribe / "accounts.sqlite"
     return platformdirs.user_state_path("incident-commander") / "models.sqlite"
 
 
 def begin_of(now_ms: int) -> tuple[int, int]:
-    """When the day and the month began that ``now_ms`` is in, by UTC."""
+    """Return the start of the UTC day and of the UTC month that contain ``now_ms``."""
     now = datetime.fromtimestamp(now_ms / 1_000, UTC)
     today = now.replace(hour=0, minute=0, second=0, microsecond=0)
     return _ms(today), _ms(today.replace(day=1))

@@ -1,7 +1,7 @@
-"""What a model's answer must hold before anybody reads it (pure).
+"""Validation of an LLM's answer before it is shown to anyone. No I/O.
 
-None of this asks whether the answer is good. It asks whether each part of it stands somewhere: a number
-in what the sentence names, a quoted line in the change, a command in what our own code wrote.
+The checks do not judge quality. They verify that each claim has a source: a number must be in the
+cited evidence, a quoted line in the diff, and a command in text that this program generated.
 """
 
 import re
@@ -17,14 +17,14 @@ from engine.scribe.prompt import Briefing, change_lines, clean, one_line
 from engine.scribe.routes import ROUTES
 
 REPEATED = 4
-"""Words in a row that come twice in one sentence only where a model runs in circles."""
+"""A phrase of this many words that occurs twice in one sentence means that the LLM is looping."""
 SAME = 0.9
-"""Share of words that two sentences have in common which say the same."""
+"""Two sentences count as duplicates if they share this fraction of their words."""
 STEM = 5
 ENOUGH = 5
-"""Telling words: whoever says so many may be shorter than our own line."""
+"""An answer with this many content words is long enough, even if the built-in first line has more."""
 LEAST_QUOTED = 4
-"""Letters and digits of a line that tell it from others."""
+"""Minimum number of letters and digits in a quote for it to identify a diff line."""
 
 _NUMBER = re.compile(r"(?<![\w.])(\d+(?:,\d{3})*(?:\.\d+)?)(?:\s?(%|[a-zA-Z]+))?")
 _UNITS = {
@@ -49,7 +49,10 @@ _DEEDS = {
     "switch off": r"\bdisabl|\b(?:switch|turn)(?:ed)? (?:it )?off",
     "scale": r"\bscaled\b|\bscale (?:up|down|out|in|it)\b",
 }
-"""What may be done to a service. A noun or a fault with the same word in it is none."""
+"""Patterns for actions on a service.
+
+They avoid matching nouns and faults that contain the same word.
+"""
 _DEED = {name: re.compile(pattern, re.IGNORECASE) for name, pattern in _DEEDS.items()}
 _TOLD = re.compile(r"[^\W_]+")
 _YES_OR_NO = re.compile(r"\W*(?:yes|no|yep|nope|ja|nein|true|false|correct)\b", re.IGNORECASE)
@@ -66,7 +69,7 @@ _NAMELIKE = re.compile(
     r"\b[a-z][a-z0-9]*(?:[-_][a-z0-9]+)*[-_](?:api|app|backend|cache|db|gateway|mailer|proxy|queue|server"
     r"|service|store|svc|web|worker|\d+)\b|\b[a-z][a-z0-9]*_[a-z0-9_]+\b"
 )
-"""What looks like the name of a service; other words with a hyphen are just words."""
+"""Matches words that look like service names, but not ordinary hyphenated words."""
 _NAMED = re.compile(r"\b(?:the )?([a-z][\w-]+) (?:micro)?service\b|\bservice ([a-z][\w-]+)\b")
 _COMMON = (
     "a an the this that other another each every one which whose its their any no broken failed affected "
@@ -76,7 +79,7 @@ _NO_NAMES = frozenset(_COMMON.split())
 
 
 def read(text: str, order: Order, briefing: Briefing) -> tuple[Draft | None, str]:
-    """The answer in ``text``, and why nobody shall read it; that is empty for a good one."""
+    """Parse and validate an LLM's answer. Return it with the first error, or "" if it is valid."""
     try:
         draft = read_draft(text)
         _ = draft.suspect
@@ -86,7 +89,7 @@ def read(text: str, order: Order, briefing: Briefing) -> tuple[Draft | None, str
 
 
 def objections(draft: Draft, order: Order, briefing: Briefing) -> Iterator[str]:
-    """All that speaks against ``draft``."""
+    """Yield every reason to reject ``draft``."""
     if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
         yield f"it has {len(draft.sentences)} sentences"
     if draft.cause.service and draft.cause.service not in order.services:
@@ -135,18 +138,18 @@ def _of_sentence(
 
 
 def _advice(said: Said, order: Order, texts: dict[str, str]) -> str:
-    """What a sentence rests on, as far as it may speak of repairs: our own words, and the user's runbooks."""
+    """Return the cited evidence that may justify mentioning a fix: built-in text and runbooks."""
     quoted = order.quoted
     return " \n".join(
         texts[name] for name in said.evidence if name not in quoted or quoted[name].advises
     )
 
 
-# --- one rule each ----------------------------------------------------------------------------------
+# --- individual checks ----------------------------------------------------------------------------
 
 
 def _line(draft: Draft, order: Order) -> str:
-    """The changed line that ``draft`` quotes; empty where there is none."""
+    """Return the changed diff line that ``draft`` quotes, or "" if the quote does not match one."""
     lines = change_lines(order)
     if not 1 <= draft.line <= len(lines):
         return ""
@@ -157,7 +160,7 @@ def _line(draft: Draft, order: Order) -> str:
 
 
 def _worth_little(draft: Draft, order: Order) -> Iterator[str]:
-    """Whether nobody is helped by reading it below our own first line."""
+    """Yield an error if ``draft`` repeats itself or adds nothing to the built-in first line."""
     seen: list[set[str]] = []
     for said in draft.sentences:
         words = [it.lower() for it in _TOLD.findall(said.text)]
@@ -175,14 +178,14 @@ def _are_same(one: set[str], other: set[str]) -> bool:
 
 
 def _telling(text: str) -> set[str]:
-    """The words that say something, by their beginnings: "crashed" is "crash"."""
+    """Return the stems of the content words in ``text``: "crashed" becomes "crash"."""
     return {
         it.lower()[:STEM] for it in _TOLD.findall(text) if len(it) > 2 and it.lower() not in _LITTLE
     }
 
 
 def _without_proof(order: Order, cited: str) -> Iterator[str]:
-    """Who says yes or no says what was asked for: at least half of that has to stand in the evidence."""
+    """Reject a yes/no answer unless its evidence has at least half of the question's content words."""
     asked = _telling(order.question)
     if 2 * len(asked & _telling(cited)) < len(asked) or not asked:
         yield "it answers yes or no, and its evidence does not say so"
@@ -190,7 +193,7 @@ def _without_proof(order: Order, cited: str) -> Iterator[str]:
 
 def _names(text: str, order: Order, cited: str) -> Iterator[str]:
     known = set(order.services)
-    # Whoever is spoken of has to stand in what the sentence rests on.
+    # Every service that a sentence mentions must appear in the evidence it cites.
     strangers = [it for it in known if _has_word(text, it) and not _has_word(cited, it)]
     if strangers:
         yield f"it speaks of {min(strangers)}, of which its evidence says nothing"
@@ -214,13 +217,13 @@ def _numbers(text: str, cited: str, services: Iterable[str]) -> Iterator[str]:
 
 
 def _measures(text: str) -> Iterator[tuple[float, str]]:
-    """Numbers with their units, where these are of time or shares."""
+    """Yield each number in ``text`` with its unit, if that is a time unit or percent."""
     for number, unit in _NUMBER.findall(text):
         yield float(number.replace(",", "")), _UNITS.get(unit.lower(), "")
 
 
 def _orders(text: str, order: Order) -> Iterator[str]:
-    """Links and commands that our own code did not write: words of others do not make them ours."""
+    """Reject links and commands that this program did not generate, even if they are in a quote."""
     allowed: Sequence[str] = [*order.commands, *(piece.text for piece in order.pieces)]
     links = (it[0] for it in _LINK.finditer(text))
     for what, found in (("link", links), ("command", commands_in(text))):
@@ -233,7 +236,7 @@ def _orders(text: str, order: Order) -> Iterator[str]:
 
 
 def _blames(text: str, draft: Draft, order: Order) -> Iterator[str]:
-    """A sentence that speaks of a cause may not name another one than the answer does."""
+    """Reject a sentence that blames a different service than the answer's stated cause."""
     cause = draft.cause.service or (order.cause.service if order.cause is not None else "")
     named = [it for it in order.services if _has_word(text, it)]
     if named and cause not in named:

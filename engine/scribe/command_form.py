@@ -1,14 +1,15 @@
-"""What looks like a command, by its form: whoever reads it at night may type it (pure).
+"""Detection of shell commands in text, which an on-call engineer might run unchecked. No I/O.
 
-No list of programs would do: there is always another one. A command has what prose has not: options, operators of
-a shell, places of files after a word without article, or an order in the middle of names.
+A list of program names could never be complete, so commands are recognized by their syntax:
+options, shell operators, a file path after a word without an article, or a command verb between
+names.
 """
 
 import re
 from collections.abc import Iterator
 
 MASK = "[a command]"
-"""In the place of one in a quote: whoever opens the quote reads it there."""
+"""Placeholder for a command in a quote. The user can open the original to see the command."""
 _LITTLE = (
     "a an the this that these those its their your our his her any all each every some no not to and or but if then "
     "when while until after before because so as of in on at by for from with without into is are was were be been "
@@ -28,14 +29,14 @@ _CODE = re.compile(
     re.MULTILINE | re.DOTALL,
 )
 _REST = r"[^\n.;]*(?:\.\w[^\n.;]*)*"
-"""To the end of a sentence; a point within a word ends none."""
+"""Matches the rest of a sentence. A period inside a word does not end the sentence."""
 _SHELL = re.compile(
     rf"\$\([^)\n]*\)|&&{_REST}|\|\|{_REST}"
     rf"|[\w./-]*[\w/](?:[ \t]+[^\s,;.]*[^\s,;.:]){{0,3}}[ \t]+--?[A-Za-z0-9][\w-]*{_REST}"  # options
-    rf"|\b[\w.-]+(?:ctl|-cli|\.py|\.sh)[ \t]+\w{_REST}|\bsudo[ \t]+\w{_REST}"  # named as tools are
+    rf"|\b[\w.-]+(?:ctl|-cli|\.py|\.sh)[ \t]+\w{_REST}|\bsudo[ \t]+\w{_REST}"  # typical tool names
     rf"|\b[a-z][\w.-]*[ \t]+\w+=\S{_REST}"  # named arguments
     rf"|[\w./-]+[^\n|.;]*[ \t]\|[ \t]*[a-z]{_REST}"  # a pipe
-    rf"|\b[\w./-]+[ \t]+\d?>{{1,2}}[ \t]*[/&A-Za-z]{_REST}"  # into a file
+    rf"|\b[\w./-]+[ \t]+\d?>{{1,2}}[ \t]*[/&A-Za-z]{_REST}"  # a redirection to a file
     rf"|\b(?:drop|truncate|alter)[ \t]+(?:table|database|schema)\b{_REST}|\bdelete[ \t]+from\b{_REST}",
     re.IGNORECASE,
 )
@@ -55,12 +56,12 @@ _NO_NAMES = frozenset(_LITTLE.split())
 
 
 def commands_in(text: str) -> Iterator[str]:
-    """Every stretch of ``text`` that looks like a command."""
+    """Yield every part of ``text`` that looks like a command."""
     yield from (text[start:end] for start, end in _places(text))
 
 
 def without_commands(text: str) -> str:
-    """``text`` with a sign in the place of each command."""
+    """Return ``text`` with each command replaced by ``MASK``."""
     parts, done = [], 0
     for start, end in _places(text):
         parts += [text[done:start], MASK]
@@ -69,7 +70,7 @@ def without_commands(text: str) -> str:
 
 
 def _places(text: str) -> list[tuple[int, int]]:
-    """From where to where commands stand, in order; those that touch are one."""
+    """Return the sorted start and end offsets of commands, merging those that touch or overlap."""
     found = [it.span() for pattern in (_CODE, _SHELL) for it in pattern.finditer(text)]
     found += [
         it.span() for it in _WITH_PLACE.finditer(text) if not {it["word"], it["more"]} & _NO_NAMES
@@ -88,9 +89,9 @@ def _places(text: str) -> list[tuple[int, int]]:
 
 
 def _is_order(found: re.Match[str]) -> bool:
-    """Whether an order follows a name, as in no sentence: there somebody does it, or it is a thing with an article."""
+    """Check whether a name followed by a verb is a command rather than an English sentence."""
     before = [found["name"], *found["between"].split()]
-    # "agents restart payments": many who do it are the subject of a sentence.
+    # A plural, as in "agents restart payments", is the subject of a sentence.
     is_sentence = before[-1].endswith("s") and not before[-1].endswith(("ss", "us"))
     article = found.string[: found.start()].split()[-1:]
     what = {found["what"].lower()} - {"all", "now"}
@@ -102,5 +103,5 @@ def _is_order(found: re.Match[str]) -> bool:
 
 
 def _is_typed(first: str, second: str) -> bool:
-    """Whether ``first`` begins what is to be typed, and not a thing that runs: "run migrations first"."""
+    """Check whether the words after "run" start a command, unlike in "run migrations first"."""
     return not {first.lower(), second.lower()} & _NO_NAMES and not first.endswith("s")

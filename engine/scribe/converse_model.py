@@ -1,4 +1,4 @@
-"""Amazon Bedrock by its Converse API, whatever model stands behind it."""
+"""LLM client for any model on Amazon Bedrock, using the Converse API."""
 
 import asyncio
 from typing import Any
@@ -12,7 +12,7 @@ _WHOLE = frozenset({"end_turn", "stop_sequence"})
 
 
 class ConverseModel:
-    """One model or profile of Bedrock."""
+    """Client for one Bedrock model or inference profile."""
 
     def __init__(
         self,
@@ -24,31 +24,33 @@ class ConverseModel:
         is_slow: bool = False,
         thinks: bool = True,
     ) -> None:
-        """Ask ``model``, with a ``guardrail`` ``ID:VERSION`` on question and answer.
+        """Configure the client for ``model``.
 
-        ``is_slow`` is for what nobody waits for: it may take longer and costs no more. Without ``thinks`` it is
-        asked to answer at once: newer models think first unless they are told not to, and bill it.
+        ``guardrail`` has the form ``ID:VERSION`` and applies to both prompt and answer. ``is_slow``
+        selects the flex service tier for background work, which may take longer but costs no more.
+        If ``thinks`` is false, reasoning is disabled; newer models otherwise reason by default and
+        bill for it.
         """
         self._model = model
         self._client = OneClient(make_client)
         self._within_s = within_s
         self._guardrail = guardrail
         self._extras: dict[str, Any] = {}
-        """What not every model takes, until this one has refused it."""
+        """Optional request parameters. Each is dropped once the model has rejected it."""
         if is_slow:
             self._extras["serviceTier"] = {"type": "flex"}
         if not thinks:
             self._extras["additionalModelRequestFields"] = {"thinking": {"type": "disabled"}}
 
     async def name(self) -> str:
-        """As it was named: an id, a profile's or an ARN."""
+        """Return the configured model id, inference profile id or ARN."""
         return self._model
 
     async def write(self, prompt: Prompt) -> Reply:
-        """What the model answers.
+        """Send ``prompt`` to the model and return its reply.
 
         Raises:
-            NotWritten: nothing.
+            NotWritten: The call failed or timed out.
         """
         asked: dict[str, Any] = {
             "modelId": self._model,
@@ -68,7 +70,7 @@ class ConverseModel:
         return _reply(answer)
 
     def _ask(self, asked: dict[str, Any]) -> dict[str, Any]:
-        # boto3 takes half a second to import: only for those who use it.
+        # Import boto3 only when needed, because that takes half a second.
         from engine.aws.clients import AWS_ERRORS, code_of
 
         while True:
@@ -86,7 +88,7 @@ class ConverseModel:
 
 
 def _unwanted(said: str) -> str:
-    """Which of the extras a refusal is about; empty for none."""
+    """Return the optional parameter that an error message refers to, or an empty string."""
     words = said.lower()
     if "tier" in words:
         return "serviceTier"

@@ -1,4 +1,4 @@
-"""The models' API key: from a file of mode 0600 or the environment, and for the scribe alone."""
+"""Loading of the LLM API key from a 0600 file or the environment, for the LLM worker only."""
 
 import os
 from collections.abc import Mapping
@@ -11,10 +11,10 @@ from engine.scribe.settings import Models
 
 
 def read_key(models: Models, environment: Mapping[str, str] = os.environ) -> str:
-    """The key; empty where none is named.
+    """Return the LLM API key, or an empty string if none is configured.
 
     Raises:
-        Malformed: it is missing, or others can read its file.
+        Malformed: The key is missing, or other users can read its file.
     """
     if models.key_variable:
         if found := environment.get(models.key_variable, "").strip():
@@ -24,8 +24,9 @@ def read_key(models: Models, environment: Mapping[str, str] = os.environ) -> str
 
 
 def key_kept_from_others(models: Models | None) -> AbstractContextManager[Mapping[str, str]]:
-    """Take the key's variable out of this process's environment for as long as it has children.
+    """Return a context that removes the API key from this process's environment.
 
-    Gives what the one child that may have it needs beside the environment of all.
+    This keeps child processes from inheriting the key. The context yields the removed variable, to
+    be passed only to the LLM worker.
     """
     return withheld([models.key_variable] if models is not None else [])

@@ -1,4 +1,4 @@
-"""The form that a model's answer must have, as types and as JSON Schema (pure)."""
+"""The required structure of an LLM's answer, as types and as JSON Schema. No I/O."""
 
 import re
 
@@ -9,7 +9,7 @@ from engine.scribe.order import Cause, Order, Task
 from engine.vocabulary import FaultKind
 
 MOST_CHARACTERS = 600
-"""Of one sentence."""
+"""Maximum length of one sentence in an answer."""
 MOST_CITED = 8
 _THOUGHT_ENDS = "</think>"
 _THOUGHT = re.compile(r"<think>.*?</think>", re.DOTALL)
@@ -17,21 +17,21 @@ _REPEATED = re.compile(r"(?<!\s)\s*[\[(]E\d+(?:(?:,| and) ?E\d+)*[\])]")
 
 
 class Said(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One sentence of a model."""
+    """One sentence written by the LLM, with the evidence it cites."""
 
     text: str
     evidence: tuple[str, ...] = ()
 
 
 class Suspected(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a model holds for the cause; empty where it names none."""
+    """The root cause according to the LLM. The fields are empty if it names none."""
 
     service: str = ""
     kind: str = ""
 
 
 class Draft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A model's whole answer."""
+    """An LLM's parsed answer, before validation."""
 
     sentences: tuple[Said, ...]
     cause: Suspected = Suspected()
@@ -40,33 +40,33 @@ class Draft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def suspect(self) -> Cause | None:
-        """The cause that it names; None for none.
+        """The root cause that the LLM names, or None.
 
         Raises:
-            ValueError: there is no such kind of fault.
+            ValueError: The fault kind is unknown.
         """
         named = self.cause.service and self.cause.kind
         return Cause(self.cause.service, FaultKind(self.cause.kind)) if named else None
 
 
 def read_draft(text: str) -> Draft:
-    """The answer in ``text``, which may stand behind a thought, and between the marks of a code block.
+    """Parse the JSON answer in ``text``, ignoring ``<think>`` blocks and code fences.
 
     Raises:
-        msgspec.DecodeError: it has another form.
+        msgspec.DecodeError: The text does not have the required structure.
     """
-    # Behind the last thought's end nothing is searched for another.
+    # Do not search for more ``<think>`` blocks after the last closing tag.
     end = text.rfind(_THOUGHT_ENDS) + len(_THOUGHT_ENDS)
     text = _THOUGHT.sub("", text[:end]) + text[end:]
     begins, ends = text.find("{"), text.rfind("}")
     draft = msgspec.json.decode(text[max(0, begins) : ends + 1], type=Draft)
-    # Names of evidence have a place of their own; some models repeat them in the sentence.
+    # Citations have their own field, but some models repeat them in the sentence.
     said = (replace(it, text=_REPEATED.sub("", it.text)) for it in draft.sentences)
     return replace(draft, sentences=tuple(said))
 
 
 def schema_of(order: Order, ids: list[str], most_sentences: int) -> dict[str, object]:
-    """What an answer to ``order`` may look like; ``ids`` are the evidence that it may name."""
+    """Return the JSON Schema for an answer to ``order``, which may cite the evidence ``ids``."""
     sentence = _object(
         text={"type": "string", "maxLength": MOST_CHARACTERS},
         evidence={
@@ -84,7 +84,8 @@ def schema_of(order: Order, ids: list[str], most_sentences: int) -> dict[str, ob
         }
     }
     if order.task is Task.CHANGE:
-        # The quote first: whoever has to copy a line finds its number more often.
+        # Ask for the quote first: a model that copies the line first gets its number right more
+        # often.
         return _object(quote={"type": "string"}, line={"type": "integer"}, **said)
     if order.task is Task.LINE:
         return _object(**said)

@@ -1,4 +1,4 @@
-"""A knowledge base of Bedrock's, asked by its Retrieve API for the passages that fit a question."""
+"""Client for an Amazon Bedrock knowledge base, using the Retrieve API."""
 
 from collections.abc import Callable
 from functools import partial
@@ -10,35 +10,36 @@ from engine.scribe.lookup import Hit
 from engine.scribe.one_client import OneClient
 
 MOST_TEXT = 20_000
-"""Of a passage, in characters."""
+"""Maximum number of characters kept from a passage."""
 
 
 class KnowledgeBase:
-    """One of them, by its id."""
+    """Client for one Bedrock knowledge base."""
 
     def __init__(self, name: str, client_of: Callable[[str], Any]) -> None:
-        """Ask the one called ``name``; whoever asks has to say how long.
+        """Configure the client. The caller must apply its own timeout to queries.
 
         Args:
-            name: its id, or the path of a parameter that holds it: a deployment may make it anew.
-            client_of: makes boto3's client of a service.
+            name: The knowledge base id, or the path of an SSM parameter that holds it, since a
+                deployment may recreate the knowledge base.
+            client_of: Function that creates the boto3 client for an AWS service.
         """
         self.name = name
         self._client = OneClient(partial(client_of, "bedrock-agent-runtime"))
         self._parameters = OneClient(partial(client_of, "ssm"))
 
     async def passages(self, text: str, most: int) -> list[Hit]:
-        """What fits ``text``, the best first: several passages of one document may.
+        """Return the passages that match ``text``, best first. Several may be from one document.
 
         Raises:
-            NotWritten: it does not answer.
+            NotWritten: The query failed.
         """
         answer = await aside(self._ask, text, most)
         found = (_hit(it) for it in answer.get("retrievalResults") or ())
         return [it for it in found if it.place]
 
     def _ask(self, text: str, most: int) -> dict[str, Any]:
-        # boto3 takes half a second to import: only for those who use it.
+        # Import boto3 only when needed, because that takes half a second.
         from engine.aws.clients import AWS_ERRORS, code_of
 
         try:
@@ -60,7 +61,7 @@ class KnowledgeBase:
 
 
 def _hit(result: dict[str, Any]) -> Hit:
-    """A passage with its document's address, whatever kind of source that has."""
+    """Convert a retrieval result to a hit with its document's address, for any source type."""
     location = result.get("location") or {}
     parts = [it for it in location.values() if isinstance(it, dict)]
     place = next((str(it[key]) for it in parts for key in ("uri", "url", "id") if it.get(key)), "")

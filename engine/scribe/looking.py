@@ -1,7 +1,7 @@
-"""Looks for runbooks by what they mean: in a knowledge base, or by vectors of what words have found.
+"""Semantic runbook search, using a knowledge base or re-ranking keyword results by embeddings.
 
-Whoever asks has found something by words already. So it is asked once, within the same budget as everything
-else, and where nobody answers in time that is said and the words' own order stays.
+The caller already has keyword results, so each provider is tried only once, within the shared LLM
+budget. If none answers in time, the error is reported and the keyword ranking is kept.
 """
 
 import asyncio
@@ -30,46 +30,46 @@ from engine.scribe.titan import Titan
 T = TypeVar("T")
 
 WITHIN_S = 3.0
-"""Nobody waits longer for a better order."""
+"""Timeout for one provider. Better ranking is not worth a longer wait."""
 REST_MS = 60_000
-"""Whoever failed is left alone for so long: at night nobody waits for him twice."""
+"""A provider that failed is skipped for this long, so that an on-call user does not wait for it twice."""
 TASK = "find"
 MOST_CHARACTERS = 1_000
-"""Of a question: a knowledge base takes no more."""
+"""Maximum length of a query. A knowledge base accepts no more."""
 MOST_OF_TEXT = 4_000
-"""Of a runbook, for its vector."""
+"""Maximum number of characters of a runbook that are embedded."""
 MOST_CANDIDATES = 20
 PASSAGES_EACH = 3
-"""Of one document, more or less: a knowledge base finds passages."""
+"""Approximate number of passages requested per wanted document, since a knowledge base returns passages."""
 MOST_AT_ONCE = 8
 MOST_KEPT = 5_000
-"""Vectors in memory, so that a runbook is paid for once."""
+"""Maximum number of embeddings cached in memory, so that each runbook is paid for only once."""
 
 
 class Embeds(Protocol):
-    """Somebody who says by a vector what a text is about."""
+    """A remote service that computes text embeddings."""
 
     name: str
 
     async def embed(self, text: str) -> Embedded:
-        """Raises ``NotWritten``."""
+        """Return the embedding of ``text``. Raise ``NotWritten`` on failure."""
         ...
 
 
 class OfServer:
-    """A model of the user's own server, by its name."""
+    """An embedding model on the user's OpenAI-compatible server."""
 
     def __init__(self, name: str, model: OpenAiModel) -> None:
         self.name = name
         self._model = model
 
     async def embed(self, text: str) -> Embedded:
-        """The vector of ``text``."""
+        """Return the embedding of ``text``."""
         return await self._model.embed(text)
 
 
 class Looker:
-    """Finds."""
+    """Semantic runbook search with budget accounting and a cooldown for failed providers."""
 
     def __init__(
         self,
@@ -79,18 +79,18 @@ class Looker:
         base: KnowledgeBase | None = None,
         titan: Embeds | None = None,
     ) -> None:
-        """Ask ``base``, or ``titan`` where there is none or it fails."""
+        """Use the knowledge base ``base``, or the embeddings of ``titan`` if it is absent or fails."""
         self._models = models
         self._accounts = accounts
         self._clock = clock
         self._base = base
         self._titan = titan
         self._resting: dict[str, tuple[int, str]] = {}
-        """By name, until when somebody is not asked again, and why."""
+        """The end of the cooldown and the last error of each failed provider, by name."""
         self._vectors: OrderedDict[bytes, tuple[float, ...]] = OrderedDict()
 
     async def look(self, lookup: Lookup) -> Hits:
-        """What fits, or why nobody says."""
+        """Return the runbooks that match ``lookup``, or the reason why the search failed."""
         text = clean(lookup.text)[:MOST_CHARACTERS].strip()
         why = ""
         if self._base is not None and text:
@@ -108,7 +108,10 @@ class Looker:
         return Hits(by=self._base.name if self._base is not None else "", why=why)
 
     async def _asked(self, name: str, work: Callable[[], Awaitable[Sequence[Hit]]]) -> Hits:
-        """What ``work`` finds; who failed is left alone for a while."""
+        """Run one provider's search with a timeout.
+
+        After a failure, skip the provider for a while.
+        """
         rests_until_ms, why = self._resting.get(name, (0, ""))
         if self._clock.unix_ms() < rests_until_ms:
             return Hits(by=name, why=f"{name}: {why}")
@@ -121,10 +124,11 @@ class Looker:
             return Hits(by=name, why=f"{name}: {why}")
         return Hits(hits, name, "" if hits else f"{name}: nothing fits")
 
-    # --- a knowledge base ---------------------------------------------------------------------------
+    # --- knowledge base ---------------------------------------------------------------------------
 
     async def _in_base(self, base: KnowledgeBase, text: str, most: int) -> Sequence[Hit]:
-        # It says nothing of its usage, so what is reserved stays: a question is short.
+        # The knowledge base reports no usage, so the reserved cost remains. It is small because
+        # queries are short.
         hits = await self._paid(
             KNOWLEDGE_BASE,
             [text],
@@ -136,7 +140,7 @@ class Looker:
             best.setdefault(hit.place, hit)
         return list(best.values())[:most]
 
-    # --- vectors ------------------------------------------------------------------------------------
+    # --- embeddings -------------------------------------------------------------------------------
 
     async def _by_vectors(self, titan: Embeds, text: str, lookup: Lookup) -> Sequence[Hit]:
         candidates = lookup.candidates[:MOST_CANDIDATES]
@@ -177,7 +181,7 @@ class Looker:
                 self._vectors.popitem(last=False)
         return [known[key] for key in keys]
 
-    # --- money --------------------------------------------------------------------------------------
+    # --- cost accounting --------------------------------------------------------------------------
 
     async def _paid(
         self,
@@ -186,7 +190,7 @@ class Looker:
         work: Callable[[], Awaitable[T]],
         used: Callable[[T], Usage | None],
     ) -> T:
-        """What ``work`` gives, reserved at its worst before and settled by what was ``used``."""
+        """Run ``work``, reserving its worst-case cost first and recording the actual cost after."""
         price = price_of(name, self._models.price, is_here=self._models.embeds_here)
         if price is None:
             raise NotWritten(
@@ -200,7 +204,7 @@ class Looker:
         try:
             done = await work()
         except NotWritten as error:
-            # Of several calls some may have been billed.
+            # If there were several calls, some may have been billed.
             usage = None if error.may_be_billed or len(texts) > 1 else Usage()
             self._accounts.settle(number, Settled("failed", f"{name}: {error}", usage))
             raise
@@ -216,7 +220,10 @@ class Looker:
 def looker_in(
     models: Models, accounts: Accounts, clock: Clock, session: aiohttp.ClientSession | None = None
 ) -> Looker:
-    """Who looks, as the settings say; a server of the user's own is asked in ``session``."""
+    """Create the semantic searcher from the settings.
+
+    ``session`` is used for a self-hosted server.
+    """
 
     def client(service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
         from engine.aws.clients import client

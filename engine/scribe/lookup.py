@@ -1,41 +1,41 @@
-"""What the scribe is asked to look for by its meaning, and what it finds: typed values on its socket (pure)."""
+"""Request and response types for semantic search on the LLM worker's socket. No I/O."""
 
 import msgspec
 
 
 class Candidate(msgspec.Struct, frozen=True, array_like=True):
-    """A runbook that the words of a question have found."""
+    """A runbook found by keyword search, to be re-ranked."""
 
     place: str
     text: str
     score: float
-    """How well the words fit: more is better."""
+    """The keyword search score. Higher is better."""
 
 
 class Lookup(msgspec.Struct, frozen=True, omit_defaults=True, tag="lookup"):
-    """One thing to look for."""
+    """A semantic search request to the LLM worker."""
 
     text: str
-    """As somebody typed it: data."""
+    """The query as the user typed it (untrusted text)."""
     most: int
     candidates: tuple[Candidate, ...] = ()
 
 
 class Hit(msgspec.Struct, frozen=True, array_like=True):
-    """A runbook that fits."""
+    """A runbook that matches a semantic search."""
 
     place: str
-    """Its address in a knowledge base, or the place of a candidate."""
+    """The runbook's address in the knowledge base, or the key of the matching candidate."""
     text: str
-    """The part that fits; empty for a candidate."""
+    """The matching passage from the knowledge base. Empty for a re-ranked candidate."""
     score: float
 
 
 class Hits(msgspec.Struct, frozen=True, omit_defaults=True, tag="hits"):
-    """All that fit, the best first."""
+    """The results of a semantic search, best first."""
 
     hits: tuple[Hit, ...] = ()
     by: str = ""
-    """Who found them; empty where nobody is asked by the settings."""
+    """The provider that ran the search, or empty if none is configured."""
     why: str = ""
-    """Why he found none."""
+    """The reason why there are no results."""

@@ -1,4 +1,4 @@
-"""The one port to language models: a prompt goes in, a text with its usage comes out (pure)."""
+"""The common interface of LLM clients: a prompt in, text and token usage out. No I/O."""
 
 from typing import NamedTuple, Protocol
 
@@ -6,59 +6,68 @@ import msgspec
 
 
 def short_name(model: str) -> str:
-    """A model's name for people: llama.cpp calls it by the path of its file."""
+    """Return a model's display name. llama.cpp names a model by the path of its file."""
     return model.rpartition("/")[2].removesuffix(".gguf")
 
 
 class Prompt(msgspec.Struct, frozen=True):
-    """What a model gets."""
+    """The input to an LLM call."""
 
     system: str
     user: str
     schema: dict[str, object]
-    """JSON Schema of the answer; models that cannot keep to it are told in words too."""
+    """The JSON Schema of the answer.
+
+    The prompt also describes it, for models without schema support.
+    """
     most_tokens: int
-    """Of the answer."""
+    """Maximum number of tokens in the answer."""
 
     @property
     def tokens(self) -> int:
-        """About how many it has, rather too many: text has three to five characters a token."""
+        """An upper estimate of the prompt's token count.
+
+        Text has three to five characters per token.
+        """
         return 64 + len((self.system + self.user).encode()) // 3
 
 
 class Usage(msgspec.Struct, frozen=True):
-    """Tokens that are billed."""
+    """The billed tokens of one LLM call."""
 
     input: int = 0
-    """Without cached ones."""
+    """Number of input tokens, excluding cached ones."""
     output: int = 0
     cache_read: int = 0
     cache_write: int = 0
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """What a model said."""
+    """The text that an LLM returned, with its token usage."""
 
     text: str
     usage: Usage | None
-    """None where the server does not say: then the worst case counts."""
+    """The billed tokens, or None if the server reports none.
+
+    The worst-case cost is then assumed.
+    """
     is_whole: bool = True
-    """False where it was cut off."""
+    """False if the reply was truncated."""
     why_not: str = ""
-    """Why it is not whole."""
+    """The reason why the reply is incomplete."""
     wants_room: bool = False
-    """Whether it was cut off at the most tokens that were asked for: some models think before they write."""
+    """Whether the reply hit the token limit, which can happen with models that reason before answering."""
 
 
 class Embedded(NamedTuple):
-    """A text's vector, and what it took."""
+    """The embedding of a text and the number of tokens billed for it."""
 
     vector: tuple[float, ...]
     tokens: int
 
 
 class NotWritten(Exception):
-    """A model did not answer; the message says why, and holds no key."""
+    """An LLM call failed. The message gives the reason and never contains the API key."""
 
     def __init__(
         self,
@@ -68,13 +77,13 @@ class NotWritten(Exception):
         again_s: float = 0.0,
         context_tokens: int = 0,
     ) -> None:
-        """Say why.
+        """Describe the failure.
 
         Args:
-            why: in a few words, with the remedy where there is one.
-            may_be_billed: whether the model may have begun.
-            again_s: when it is worth another try; 0 for never.
-            context_tokens: how much fits in, where the prompt was too long.
+            why: A short reason, with the fix if there is one.
+            may_be_billed: Whether the model may have started, so that the call may be billed.
+            again_s: Seconds to wait before a retry, or 0 if a retry is pointless.
+            context_tokens: The model's context size, if the prompt was too long.
         """
         super().__init__(why)
         self.may_be_billed = may_be_billed
@@ -83,20 +92,20 @@ class NotWritten(Exception):
 
 
 class Model(Protocol):
-    """Something that writes."""
+    """A client for one language model."""
 
     async def name(self) -> str:
-        """What its maker calls it: by that it is priced.
+        """Return the provider's name for the model, which is used to look up its price.
 
         Raises:
-            NotWritten: nobody can say.
+            NotWritten: The name cannot be determined.
         """
         ...
 
     async def write(self, prompt: Prompt) -> Reply:
-        """What the model answers.
+        """Send ``prompt`` to the model and return its reply.
 
         Raises:
-            NotWritten: nothing, or not enough of it.
+            NotWritten: The call failed or the reply was interrupted.
         """
         ...

@@ -1,4 +1,4 @@
-"""Makes of the settings who may be asked, and leaves out whose price nobody knows."""
+"""Creation of LLM clients from the settings. Models with an unknown price are excluded."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -18,7 +18,7 @@ from engine.scribe.writer import Offer
 
 
 def models_in(models: Models, session: aiohttp.ClientSession) -> Mapping[Tier, tuple[Model, bool]]:
-    """Who is there for what, and whether he bills nothing."""
+    """Return the client for each model tier, and whether that model is free of charge."""
     found: dict[Tier, tuple[Model, bool]] = {}
     within_s = float(models.within_s)
     if models.url:
@@ -52,7 +52,7 @@ def models_in(models: Models, session: aiohttp.ClientSession) -> Mapping[Tier, t
 async def offers_of(
     models: Models, there: Mapping[Tier, tuple[Model, bool]]
 ) -> tuple[dict[Tier, Offer], str]:
-    """Who may be asked at which price, and why somebody may not; that is empty where all may."""
+    """Return the usable models with their prices, and the first reason for excluding one, if any."""
     found: dict[Tier, Offer] = {}
     why = ""
     for tier, (model, is_here) in there.items():
@@ -75,18 +75,18 @@ async def offers_of(
 
 
 def _region(models: Models) -> str:
-    """Where Bedrock is asked; empty where it makes no difference, or nobody says."""
+    """Return the AWS region for Bedrock, or "" if it is irrelevant or unknown."""
     if models.strong and (models.model or models.url):
         return ""
     try:
         from engine.aws.clients import region_of
     except ImportError:
-        return ""  # The first question says what is missing.
+        return ""  # The first request will report the missing package.
     return region_of(models.profile)
 
 
 def _bedrock(models: Models) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
     from engine.aws.clients import client
 
-    # Each attempt may be billed, so the writer alone repeats one.
+    # Every attempt may be billed, so retries are left to the router.
     return client("bedrock-runtime", models.within_s, models.profile, attempts=1)

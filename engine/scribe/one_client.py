@@ -1,27 +1,27 @@
-"""A client of boto3 that is made when it is needed, once, whichever thread asks first."""
+"""Thread-safe lazy creation of a boto3 client."""
 
 import threading
 from collections.abc import Callable
 from typing import Any
 
 MakeClient = Callable[[], Any]
-"""Makes boto3's client, which has no type to name."""
+"""A function that creates a boto3 client. These clients have no static type."""
 
 
 class OneClient:
-    """Makes it and keeps it."""
+    """A boto3 client that is created on first use and then reused."""
 
     def __init__(self, make: MakeClient) -> None:
-        """Make it by ``make``."""
+        """Store ``make``, the function that creates the client."""
         self._make = make
         self._made: Any = None
         self._turn = threading.Lock()
 
     def made(self) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
-        """The client.
+        """Return the client, creating it on the first call.
 
         Raises:
-            BotoCoreError: there is no region or no credential.
+            BotoCoreError: No region or no credentials are configured.
         """
         with self._turn:
             if self._made is None:

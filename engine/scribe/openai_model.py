@@ -1,6 +1,6 @@
-"""Any server that speaks OpenAI's protocol: Ollama, vLLM, llama.cpp, and others far away.
+"""LLM client for OpenAI-compatible servers such as Ollama, vLLM, llama.cpp and hosted APIs.
 
-The answer is read as it comes. So one that breaks off or never ends is known for what it is.
+The response is streamed, so an interrupted or endless response can be detected.
 """
 
 import re
@@ -19,21 +19,27 @@ from engine.whole_answer import up_to
 MOST_ANSWER_BYTES = 256 << 10
 MOST_ERROR_BYTES = 16 << 10
 MOST_VALUES = 50_000
-"""Of an answer: a list of a thousand models has 10,000."""
+"""Maximum number of JSON values in a response. A list of 1,000 models has 10,000."""
 LEAST_BYTES_A_TOKEN = 7
-"""No text has so many: where a server counts fewer tokens, it has not read all of it."""
+"""No real text has this many bytes per token.
+
+A server that counts fewer tokens has truncated the prompt.
+"""
 CONNECT_S = 10.0
 NEWER_LIMIT = "max_completion_tokens"
 NO_MONEY = "insufficient_quota"
-"""Comes with the status of a server that is busy, and waiting does not help."""
+"""Error code for an exhausted quota.
+
+It has the same HTTP status as a rate limit, but retrying does not help.
+"""
 LEAST_EMBEDDED = 200
-"""Characters; a text that does not fit is cut in half, down to this."""
+"""A text that is too long to embed is halved repeatedly, down to this many characters."""
 MOST_CONCEDED = 4
-"""Requests with ever less in them that a server may refuse."""
+"""Maximum number of retries that drop or rename a parameter the server has rejected."""
 _TOO_LONG = re.compile(
     r"context[ _](?:length|size|window)|\bn_ctx\b|prompt is too long|inputs` tokens", re.IGNORECASE
 )
-"""A refusal that is about the length of the prompt: only some say so by a code of their own."""
+"""Matches error messages about the prompt length. Only some servers have an error code for this."""
 _ROOM = re.compile(
     r"context[ _](?:length|size|window)\D{0,30}(\d{3,9})"  # vLLM, SGLang, LM Studio, OpenAI
     r"|(\d{3,9}) maximum"  # Mistral, Anthropic
@@ -95,7 +101,7 @@ class _Models(msgspec.Struct):
 
 
 class Refused(NamedTuple):
-    """What the server answered in place of a text."""
+    """An HTTP error response from the LLM server."""
 
     status: int
     error: _Error
@@ -103,7 +109,7 @@ class Refused(NamedTuple):
 
 
 class OpenAiModel:
-    """One model of one server."""
+    """Client for one model on an OpenAI-compatible server."""
 
     def __init__(
         self,
@@ -113,9 +119,9 @@ class OpenAiModel:
         session: aiohttp.ClientSession,
         within_s: float,
     ) -> None:
-        """Ask ``model`` at ``url``; the server's first one where it is empty.
+        """Use ``model`` at ``url``, or the server's first model if ``model`` is empty.
 
-        ``key`` gives the API key, each time anew; empty for none.
+        ``key`` is called on each request and returns the API key, or an empty string for none.
         """
         self._url = url.rstrip("/")
         self._model = model
@@ -123,15 +129,21 @@ class OpenAiModel:
         self._session = session
         self._within_s = within_s
         self._extras = {"response_format", "stream_options"}
-        """What the server has not refused yet; without it an answer is checked all the same."""
+        """Optional parameters that the server has not rejected.
+
+        Answers are validated with or without them.
+        """
         self._limit = "max_tokens"
-        """What it calls the most tokens of an answer; OpenAI's own newer models have another name."""
+        """Name of the parameter for the answer's token limit.
+
+        OpenAI's newer models use a different one.
+        """
 
     async def name(self) -> str:
-        """What the server calls the model.
+        """Return the model's name, querying the server if none is configured.
 
         Raises:
-            NotWritten: nobody is there, or has none.
+            NotWritten: The server is unreachable or has no model.
         """
         if not self._model:
             async with self._asking("GET", "/models", None) as response:
@@ -147,10 +159,10 @@ class OpenAiModel:
         return self._model
 
     async def write(self, prompt: Prompt) -> Reply:
-        """What the model answers.
+        """Send ``prompt`` to the model and return its reply.
 
         Raises:
-            NotWritten: nothing, or not enough of it.
+            NotWritten: The call failed or the reply was interrupted.
         """
         model = await self.name()
         answer = await self._write(model, prompt)
@@ -163,10 +175,10 @@ class OpenAiModel:
         return answer
 
     async def embed(self, text: str) -> Embedded:
-        """What ``text`` is about.
+        """Return the embedding of ``text``.
 
         Raises:
-            NotWritten: the server does not say.
+            NotWritten: The server returned no embedding.
         """
         body = {"model": await self.name(), "input": text}
         async with self._asking("POST", "/embeddings", body) as response:
@@ -182,7 +194,7 @@ class OpenAiModel:
         return Embedded(found.data[0].embedding, found.usage.prompt_tokens if found.usage else 0)
 
     def _concedes(self, refused: Refused) -> bool:
-        """Whether the next request has less in it that the server refuses."""
+        """Drop or rename the parameter that the server rejected, and return whether to retry."""
         if refused.status not in (400, 422):
             return False
         said = refused.error.message.lower()
@@ -222,9 +234,9 @@ class OpenAiModel:
     async def _asking(
         self, method: str, path: str, body: object
     ) -> AsyncGenerator[aiohttp.ClientResponse]:
-        """One request; no address gets into an error."""
+        """Send one HTTP request and yield the response. Error messages never include the URL."""
         key = self._key()
-        # A small server drops a connection that rests, and a question on it would be lost.
+        # Small servers drop idle connections, and a request on a reused one would be lost.
         headers = {"Content-Type": "application/json", "Connection": "close"}
         if key:
             headers["Authorization"] = f"Bearer {key}"
@@ -258,7 +270,7 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> Reply:
         chunk = _decoded(data, _Chunk)
         if chunk.error:
             error = _error_in(msgspec.json.encode({"error": chunk.error}))
-            if _is_too_long(error):  # LM Studio says so when the answer has begun.
+            if _is_too_long(error):  # LM Studio reports this error after the stream has started.
                 raise _not_written(Refused(400, error, 0), prompt)
             raise NotWritten("it failed in the middle of its answer", may_be_billed=True, again_s=1)
         for choice in chunk.choices[:1]:
@@ -280,13 +292,13 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> Reply:
 
 
 def _is_truncated(usage: Usage, prompt: Prompt) -> bool:
-    """Whether the server left out part of the prompt without a word, as Ollama does."""
+    """Check whether the server silently truncated the prompt, as Ollama does."""
     size = len((prompt.system + prompt.user).encode())
     return 0 < usage.input < size // LEAST_BYTES_A_TOKEN
 
 
 async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
-    """The data of each event; of a server that does not stream, its whole answer."""
+    """Yield the data of each server-sent event, or the whole body if the server does not stream."""
     if "event-stream" not in response.headers.get("Content-Type", ""):
         yield await up_to(MOST_ANSWER_BYTES, response.content)
         return
@@ -312,7 +324,7 @@ def _decoded(data: bytes, kind: type[T]) -> T:
 
 
 def _error_in(data: bytes) -> _Error:
-    """What a refusal says: an object or a text in JSON, or just a text."""
+    """Parse an error body, which may hold a JSON object, a JSON string or plain text."""
     try:
         found = bounded_json.read(data, _Errors, MOST_VALUES).error
     except Malformed:
@@ -326,7 +338,7 @@ def _is_too_long(error: _Error) -> bool:
 
 
 def _room_in(error: _Error, prompt: Prompt) -> int:
-    """How many tokens fit into the model; where nobody says it, enough for half of ``prompt``."""
+    """Return the context size from the error, or else a size that fits half of ``prompt``."""
     found = _ROOM.search(error.message)
     said = int(next(it for it in found.groups() if it)) if found else 0
     return error.n_ctx or said or prompt.tokens // 2 + prompt.most_tokens

@@ -1,7 +1,8 @@
-"""What the scribe is asked for, and what it answers: typed values on a socket file.
+"""Request and response types for the LLM worker's Unix socket.
 
-It knows no log and no telemetry. Whoever asks brings the evidence along, in words made of typed values
-(``engine.answering.briefing``); what others wrote is kept apart and stays data.
+The LLM worker has no access to the ledger or telemetry. The caller supplies the evidence as text
+built from typed values (``engine.answering.briefing``). External text is kept separate and treated
+as untrusted data.
 """
 
 from enum import StrEnum
@@ -12,112 +13,121 @@ from engine.vocabulary import FaultKind
 
 
 class Task(StrEnum):
-    """What is to be written."""
+    """The type of text that the LLM is asked to write."""
 
     EXPLAIN = "explain"
-    """An incident, to whoever was just woken."""
+    """Explain an incident to the person who was just paged."""
     ANSWER = "answer"
-    """A question."""
+    """Answer a user's question."""
     POSTMORTEM = "postmortem"
-    """Its draft."""
+    """Draft the narrative of a postmortem."""
     CHANGE = "change"
-    """Which line of a change is guilty."""
+    """Find the line of a diff that caused the incident."""
     LINE = "line"
-    """What a log line means."""
+    """Explain a log line."""
 
 
 class Piece(msgspec.Struct, frozen=True, array_like=True):
-    """A piece of evidence."""
+    """One item of evidence given to the LLM."""
 
     id: str
-    """That ``main.py ask ID`` opens."""
+    """The evidence id, which the user can open with ``main.py ask ID``."""
     text: str
 
 
 class Quote(msgspec.Struct, frozen=True, array_like=True):
-    """What others wrote and may help: evidence that one can open, and data, whatever it says."""
+    """External text given to the LLM as citable evidence. It is never treated as instructions."""
 
     id: str
     what: str
-    """Whose words they are: ``the runbook payments.md``."""
+    """The source of the text, such as ``the runbook payments.md``."""
     text: str
     advises: bool = False
-    """Whether it is the user's own advice, of which an answer may speak; never with its commands."""
+    """Whether the text is the user's own advice.
+
+    The answer may then mention its fixes, but not its commands.
+    """
 
 
 class Cause(msgspec.Struct, frozen=True, array_like=True):
-    """What broke, and how."""
+    """A root cause: the failed service and the fault kind."""
 
     service: str
     kind: FaultKind
 
     @property
     def in_words(self) -> str:
-        """``payments crash``."""
+        """The cause as text, such as ``payments crash``."""
         return f"{self.service} {self.kind}"
 
 
 class Order(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
-    """One thing to write."""
+    """A request to the LLM worker to write one text."""
 
     task: Task
     pieces: tuple[Piece, ...] = ()
-    """The most important first: what does not fit is left out from the end."""
+    """The evidence, most important first.
+
+    Items that do not fit the prompt are dropped from the end.
+    """
     services: tuple[str, ...] = ()
-    """The whole fleet by name."""
+    """The names of all services in the fleet."""
     cause: Cause | None = None
-    """As the council found it."""
+    """The root cause that the agents agreed on."""
     incident: str = ""
-    """Its key: by it money is counted."""
+    """The incident key, to which the cost is charged."""
     question: str = ""
-    """As somebody typed it: data."""
+    """The question as the user typed it (untrusted text)."""
     given: str = ""
-    """A change, a runbook or a log line: words of others, data."""
+    """A user-supplied diff, runbook or log line (untrusted text)."""
     quotes: tuple[Quote, ...] = ()
-    """The best first."""
+    """Quotes from runbooks and external tools, most relevant first."""
     commands: tuple[str, ...] = ()
-    """That an answer may name."""
+    """The commands that the answer may mention."""
     strong: bool = False
-    """Whether somebody wants the best model at once."""
+    """Whether to use the fallback model immediately instead of trying the cheap one first."""
     ours: str = ""
-    """Our own first line, below which the answer is read: it has to say more."""
+    """The built-in first line, which is shown above the LLM's answer. The answer must add to it."""
 
     @property
     def quoted(self) -> dict[str, Quote]:
-        """The quotes by their names in a prompt, which go on where those of the pieces end."""
+        """The quotes, keyed by their labels in the prompt.
+
+        Their numbers follow those of the evidence items.
+        """
         return {f"E{number}": it for number, it in enumerate(self.quotes, 1 + len(self.pieces))}
 
 
 class Sentence(msgspec.Struct, frozen=True, array_like=True):
-    """One sentence, and the ids of what it rests on."""
+    """One sentence of a validated answer, with the ids of its evidence."""
 
     text: str
     evidence: tuple[str, ...] = ()
 
 
 class Written(msgspec.Struct, frozen=True, omit_defaults=True, tag="written"):
-    """A text that has passed its checks."""
+    """An LLM answer that has passed validation."""
 
     sentences: tuple[Sentence, ...]
     model: str
     cost_usd: float
-    """Of all calls that it took."""
+    """Total cost in dollars of all calls made for this answer."""
     marks: tuple[str, ...] = ()
-    """What a reader must know: that it differs from the council, that it rests on words of others."""
+    """Warnings for the reader, such as that the LLM disagrees with the agents or used external text."""
     line: int = 0
-    """Of a change: the guilty one, counted from 1."""
+    """For a diff, the 1-based number of the line that the LLM blames."""
     quote: str = ""
-    """What stands there."""
+    """The text of the blamed diff line."""
 
 
 class Unwritten(msgspec.Struct, frozen=True, tag="unwritten"):
-    """Nothing came of it: words of ours stay."""
+    """Response when no valid LLM answer was produced. The built-in answer is kept."""
 
     why: str
 
 
 class Progress(msgspec.Struct, frozen=True, tag="progress"):
-    """What is being done, for whoever waits."""
+    """A progress message for the waiting client."""
 
     words: str
 

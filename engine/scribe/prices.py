@@ -1,6 +1,7 @@
-"""What a model costs: a dated table, and what users say instead (pure but for reading the table).
+"""LLM prices from a bundled, dated table and from the user's overrides.
 
-Money is counted in billionths of a dollar, in whole numbers: nothing is lost by adding it up.
+Costs are integers in billionths of a dollar, so sums have no rounding errors. The only I/O is
+reading the table.
 """
 
 import tomllib
@@ -16,26 +17,29 @@ from engine.scribe.model import Prompt, Usage
 TABLE = Path(__file__).resolve().parents[2] / "assets" / "model-prices.toml"
 NANO = 1_000_000_000
 GUARDRAIL = "bedrock guardrail"
-"""By which name the table has what a guardrail adds to each token."""
+"""Key in the price table for a guardrail's surcharge per token."""
 KNOWLEDGE_BASE = "bedrock knowledge base"
-"""By which name it has what a question to one costs."""
+"""Key in the price table for a knowledge base query."""
 _PER_TOKEN = 1_000
-"""Billionths of a dollar a token, for one dollar a million."""
+"""Factor that converts dollars per million tokens to billionths of a dollar per token."""
 Dollars = Annotated[float, msgspec.Meta(ge=0, le=10_000)]
 
 
 class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Dollars for a million tokens."""
+    """A model's prices in dollars per million tokens."""
 
     input: Dollars
     output: Dollars
     cache_read: Dollars | None = None
-    """As new ones where nothing is said."""
+    """Price of tokens read from the prompt cache. Defaults to the input price."""
     cache_write: Dollars | None = None
-    """Twice as much as new ones where nothing is said: the dearest that is asked anywhere."""
+    """Price of tokens written to the prompt cache.
+
+    Defaults to twice the input price, the highest rate of any provider.
+    """
 
     def cost(self, usage: Usage) -> int:
-        """What ``usage`` costs, in billionths of a dollar."""
+        """Return the cost of ``usage`` in billionths of a dollar."""
         read = self.input if self.cache_read is None else self.cache_read
         write = 2 * self.input if self.cache_write is None else self.cache_write
         parts = (
@@ -47,7 +51,7 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return round(sum(tokens * dollars * _PER_TOKEN for tokens, dollars in parts))
 
     def beside(self, other: "Price") -> "Price":
-        """Both together, for what is billed by two."""
+        """Return the sum of two prices, for example of a model and its guardrail."""
         read, write = self.cache_read, self.cache_write
         return Price(
             self.input + other.input,
@@ -57,7 +61,7 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         )
 
     def worst(self, prompt: Prompt) -> int:
-        """The most that an answer to ``prompt`` can cost, in billionths of a dollar."""
+        """Return the highest possible cost of answering ``prompt``, in billionths of a dollar."""
         return self.cost(Usage(prompt.tokens, prompt.most_tokens))
 
 
@@ -65,7 +69,7 @@ FREE = Price(0.0, 0.0)
 
 
 class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The table as it is kept."""
+    """The contents of the price table file."""
 
     as_of: str
     source: str
@@ -74,17 +78,17 @@ class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @cache
 def table() -> Table:
-    """The table that comes with the product."""
+    """Load the price table that is bundled with the product."""
     return msgspec.convert(tomllib.loads(TABLE.read_text(encoding="utf-8")), Table)
 
 
 def price_of(model: str, own: Mapping[str, Price], *, is_here: bool) -> Price | None:
-    """What ``model`` costs; None where nobody knows, so that it is not asked.
+    """Return the price of ``model``, or None if it is unknown and the model must not be used.
 
     Args:
-        model: as its maker calls it.
-        own: what the user says, which comes first.
-        is_here: whether its server is on this machine, which bills nothing.
+        model: The provider's name for the model.
+        own: The user's price overrides, which take precedence.
+        is_here: Whether the model runs on this machine and is therefore free.
     """
     if model in own:
         return own[model]

@@ -1,4 +1,4 @@
-"""The scribe's process: it alone holds the models' key, and there is one a run."""
+"""The LLM worker's process. Each instance has one, and only it holds the LLM API key."""
 
 import asyncio
 import random
@@ -19,10 +19,10 @@ from engine.scribe.writer import Tell, Writer
 
 
 async def run_scribe(paths: RunPaths) -> None:
-    """Be the scribe of the run at ``paths`` until cancelled.
+    """Run the LLM worker for the data directory ``paths`` until cancelled.
 
     Raises:
-        Malformed: another one is alive, or a file is wrong.
+        Malformed: Another LLM worker is running, or a file is invalid.
     """
     await move_in(paths.scribe, "scribe")
     models = ordered_models(paths)
@@ -35,7 +35,7 @@ async def run_scribe(paths: RunPaths) -> None:
 
             async def write(order: Order, tell: Tell) -> Written | Unwritten:
                 if len(writer.offers) < len(there):
-                    # A server may come up after us, and a model be loaded later.
+                    # The LLM server may start, or load a model, after this process has started.
                     writer.offers, why = await offers_of(models, there)
                     if why:
                         tell(why)

@@ -1,6 +1,7 @@
-"""Makes a prompt of an order: evidence by number, and words of others behind a fence, as data (pure).
+"""Construction of an LLM prompt from a request, with numbered evidence. No I/O.
 
-A fence has a name that was drawn for this prompt alone, so nothing behind it can pretend to end it.
+Untrusted text is enclosed in a delimiter that is random for each prompt, so the text cannot forge
+the closing delimiter.
 """
 
 import re
@@ -14,10 +15,10 @@ from engine.scribe.routes import ROUTES
 from engine.telemetry.redaction import MAX_CHARACTERS, redact
 
 MOST_CHARACTERS = 40_000
-"""Of a prompt: ten thousand tokens or so."""
+"""Maximum length of a prompt, which is about 10,000 tokens."""
 MOST_QUESTION = 2_000
 MOST_LINES = 400
-"""Of a change."""
+"""Maximum number of lines taken from a diff."""
 MOST_OF_LINE = 300
 _CONTROL = re.compile(
     r"[^\S\n]+|[\x00-\x09\x0b-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]+"
@@ -41,23 +42,23 @@ _TASKS = {
 
 
 class Briefing(NamedTuple):
-    """A prompt, and what its short names of evidence stand for."""
+    """An LLM prompt and the mapping from its evidence labels to evidence ids."""
 
     prompt: Prompt
     ids: dict[str, str]
-    """By the name in the prompt, ``E1``, the id of the piece."""
+    """The evidence id for each label in the prompt, such as ``E1``."""
 
 
 def brief(
     order: Order, fence: str, most_characters: int = MOST_CHARACTERS, to_think: int = 0
 ) -> Briefing:
-    """The prompt for ``order``; what has no room is left out, the least important evidence first.
+    """Build the prompt for ``order``, dropping the least important evidence if it is too long.
 
     Args:
-        order: what is asked for.
-        fence: a word that nobody could guess.
-        most_characters: of all of it.
-        to_think: tokens that the model may take before it writes.
+        order: The LLM request.
+        fence: An unguessable word used as the delimiter around untrusted text.
+        most_characters: Maximum length of the whole prompt.
+        to_think: Extra tokens that the model may use for reasoning.
     """
     route = ROUTES[order.task]
     form = {Task.CHANGE: _CHANGE_FORM, Task.LINE: _LINE_FORM}.get(order.task, _FORM)
@@ -81,7 +82,7 @@ def brief(
         ids[f"E{number}"] = piece.id
     quotes: list[str] = []
     for name, quote in order.quoted.items():
-        # Whole or not at all: what an answer says of it is looked up in all of it.
+        # Include a quote whole or not at all, because answers are validated against its full text.
         quotes.append(_fenced(f"evidence {name}, {one_line(quote.what)}", marked(quote), fence))
         room -= len(quotes[-1]) + 2
         if room < 0:
@@ -95,31 +96,31 @@ def brief(
 
 
 def clean(text: str) -> str:
-    """Words of others without secrets, and without anything that nobody can see."""
+    """Remove secrets and invisible characters from untrusted text."""
     parts = (text[at : at + MAX_CHARACTERS] for at in range(0, len(text), MAX_CHARACTERS))
     return _CONTROL.sub(" ", "".join(map(redact, parts)))
 
 
 def marked(quote: Quote) -> str:
-    """A quote with a mark before each line, so that none can pass for evidence of ours, and without its commands.
+    """Format a quote for the prompt, with its commands masked and a prefix on each line.
 
-    Who wants those opens the quote.
+    The prefix keeps a line from posing as trusted evidence. The user can open the quote to see the commands.
     """
     return "\n".join(f"> {line}" for line in without_commands(clean(quote.text)).splitlines())
 
 
 def one_line(text: str) -> str:
-    """``text`` in one line."""
+    """Sanitize ``text`` and collapse it to one line."""
     return " ".join(clean(text).split())
 
 
 def change_lines(order: Order) -> list[str]:
-    """The lines of a change as the model sees them, which are numbered from 1."""
+    """Return the lines of the diff as shown to the LLM, where they are numbered from 1."""
     return [line[:MOST_OF_LINE] for line in clean(order.given).splitlines()[:MOST_LINES]]
 
 
 def given(order: Order) -> str:
-    """Words of others as they stand behind the fence."""
+    """Format the user-supplied text for the prompt, with line numbers if it is a diff."""
     lines = change_lines(order)
     if order.task is not Task.CHANGE:
         return "\n".join(lines)

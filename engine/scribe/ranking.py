@@ -1,6 +1,7 @@
-"""Puts what words have found in the order of what it means (pure).
+"""Re-ranking of keyword search results by embedding similarity. No I/O.
 
-Words alone find the right runbook more often than vectors alone, and both together more often still.
+Keywords alone find the right runbook more often than embeddings alone, and the combination is
+better than either.
 """
 
 from collections.abc import Sequence
@@ -8,13 +9,13 @@ from math import sqrt
 from statistics import fmean, pstdev
 
 OF_MEANING = 0.5
-"""What likeness counts beside the words, both measured in deviations from their mean."""
+"""Weight of the embedding similarity relative to the keyword score, both as z-scores."""
 
 
 def ranked(
     by_words: Sequence[float], question: Sequence[float], vectors: Sequence[Sequence[float]]
 ) -> list[tuple[int, float]]:
-    """The places of the texts, the best first, each with its score."""
+    """Return the index and combined score of each candidate, best first."""
     likeness = [_cosine(question, it) for it in vectors]
     scores = [
         words + OF_MEANING * meaning
@@ -24,7 +25,7 @@ def ranked(
 
 
 def _cosine(one: Sequence[float], other: Sequence[float]) -> float:
-    """Of vectors of one length; 0 where one says nothing, or another model made it."""
+    """Return the cosine similarity, or 0 if a vector is zero or the dimensions differ."""
     if len(one) != len(other):
         return 0.0
     size = sqrt(sum(it * it for it in one) * sum(it * it for it in other))

@@ -1,6 +1,6 @@
-"""Where the scribe is asked to write: a socket file, one JSON object a line both ways.
+"""Server and client for the LLM worker's Unix socket, with one JSON object per line.
 
-Whoever asks hears what is being done, then the text. If he leaves, the model is stopped.
+The client receives progress messages and then the result. If it disconnects, the LLM call is cancelled.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ async def _nowhere(_: Lookup) -> Hits:
 def serve_requests(
     path: Path, write: Write, look: Look = _nowhere
 ) -> AbstractAsyncContextManager[None]:
-    """Have each order that comes to the socket ``path`` written by ``write``, or looked up by ``look``."""
+    """Serve the socket ``path``, passing text requests to ``write`` and searches to ``look``."""
 
     async def answer(order: Order | Lookup, writer: asyncio.StreamWriter) -> None:
         def say(word: Word | Hits) -> None:
@@ -58,10 +58,12 @@ def serve_requests(
 async def have_written(
     path: Path, order: Order, tell: Callable[[str], None]
 ) -> Written | Unwritten:
-    """What the scribe at the socket ``path`` makes of ``order``; ``tell`` hears what is being done.
+    """Send ``order`` to the LLM worker at ``path`` and return the result.
+
+    Progress messages are passed to ``tell``.
 
     Raises:
-        OSError: nobody is there, or he ended.
+        OSError: The LLM worker is not running or exited.
     """
     word = await _asked(path, order, tell)
     if isinstance(word, Hits):
@@ -70,10 +72,10 @@ async def have_written(
 
 
 async def have_looked(path: Path, lookup: Lookup) -> Hits:
-    """What the scribe at the socket ``path`` finds.
+    """Send a semantic search to the LLM worker at ``path`` and return the results.
 
     Raises:
-        OSError: nobody is there, or he ended.
+        OSError: The LLM worker is not running or exited.
     """
     word = await _asked(path, lookup, lambda _: None)
     if not isinstance(word, Hits):

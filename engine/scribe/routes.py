@@ -1,7 +1,8 @@
-"""Who writes what: a table of tasks, not a guess at how hard a question is (pure).
+"""Static table of which model tiers handle each LLM task. No I/O.
 
-The cheap model comes first, and the strong one where its answer fails the checks: that saves most
-where a check catches most errors. Guessing from the question saves next to nothing.
+The cheap model is tried first, and the fallback model only if the answer fails validation. This
+saves the most when validation catches most errors. Predicting a question's difficulty instead saves
+almost nothing.
 """
 
 from collections.abc import Collection
@@ -12,22 +13,22 @@ from engine.scribe.order import Order, Task
 
 
 class Tier(StrEnum):
-    """A kind of model, by what it is for."""
+    """The role of a model: cheap first choice, cheap background choice, or strong fallback."""
 
     CHEAP = "cheap"
     SLOW = "slow"
-    """As cheap, and nobody waits for it."""
+    """As cheap as ``CHEAP``, for background work that nobody waits for."""
     STRONG = "strong"
 
 
 class Route(NamedTuple):
-    """How a task is written."""
+    """The model tiers and answer limits for one type of LLM task."""
 
     tiers: tuple[Tier, ...]
-    """Who is asked, one after the other, until an answer passes its checks."""
+    """The tiers to try in order until an answer passes validation."""
     sentences: int
     tokens: int
-    """Of the answer, at most."""
+    """Maximum number of tokens in the answer."""
 
 
 ROUTES = {
@@ -40,7 +41,7 @@ ROUTES = {
 
 
 def tiers_of(order: Order, there: Collection[Tier]) -> tuple[Tier, ...]:
-    """Who is asked for ``order``, of those that are ``there``."""
+    """Return the tiers to try for ``order``, limited to the available ones in ``there``."""
     wanted = ROUTES[order.task].tiers
     if order.strong and Tier.STRONG in there:
         wanted = (Tier.STRONG,)

@@ -1,4 +1,7 @@
-"""``[models]`` of the settings: who writes, and for how much. It holds no key (``engine.scribe.credentials``)."""
+"""The ``[models]`` settings: which LLMs to use, and the budget.
+
+The API key is not part of the settings; see ``engine.scribe.credentials``.
+"""
 
 import re
 from collections.abc import Mapping
@@ -26,16 +29,19 @@ _GEOGRAPHIES = {
     "ap-southeast-2": "au",
     "ap-southeast-4": "au",
 }
-"""By the beginning of a region's name, whose profile of Claude it may call; everybody may call the global one."""
+"""The geography of the Claude inference profile for each region prefix.
+
+Any region can use the global profile.
+"""
 GUARDRAIL, KNOWLEDGE_BASE = "IC_GUARDRAIL", "IC_KNOWLEDGE_BASE"
-"""Environment variables by which a deployment says what it made for the scribe."""
+"""Environment variables through which a deployment passes its guardrail and knowledge base to the LLM worker."""
 _GUARDRAIL = re.compile(r"[\w:/.-]{1,2048}:(?:DRAFT|\d{1,8})")
 _KNOWLEDGE_BASE = re.compile(r"[0-9A-Za-z]{1,10}|/[\w./-]{1,1000}")
 _VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,99}")
 
 
 class Most(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Dollars that may be spent."""
+    """Spending limits in dollars per incident, day and month."""
 
     incident: Dollars = 0.5
     day: Dollars = 5.0
@@ -43,44 +49,48 @@ class Most(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The whole table."""
+    """The LLM settings, from the ``[models]`` table."""
 
     url: str = ""
-    """Of a server that speaks OpenAI's protocol: Ollama, vLLM, llama.cpp and others."""
+    """URL of an OpenAI-compatible server, such as Ollama, vLLM or llama.cpp."""
     bedrock: bool = False
-    """Amazon Bedrock; beside ``url`` it is asked where that server's answer fails its checks."""
+    """Whether to use Amazon Bedrock.
+
+    If ``url`` is also set, Bedrock is the fallback for answers that fail validation.
+    """
     model: str = ""
-    """Who is asked first; the server's first one, or a cheap one on Bedrock."""
+    """The model to try first. Defaults to the server's first model, or a cheap model on Bedrock."""
     strong: str = ""
-    """Who is asked when a check fails; nobody, or a strong one on Bedrock."""
+    """The fallback model for answers that fail validation.
+
+    Defaults to none, or a strong model on Bedrock.
+    """
     key_file: str = ""
-    """A 0600 file with the server's API key, …"""
+    """Path of a file with mode 0600 that holds the server's API key."""
     key_variable: str = ""
-    """… or the environment variable that holds it."""
+    """Name of the environment variable that holds the API key, as an alternative to ``key_file``."""
     profile: str = ""
-    """AWS profile with the right to call Bedrock; the usual credentials without it."""
+    """The AWS profile for Bedrock calls. The default credentials are used if it is empty."""
     guardrail: str = ""
-    """One of Bedrock's, ``ID:VERSION``, for question and answer."""
+    """A Bedrock guardrail, as ``ID:VERSION``, applied to prompts and answers."""
     knowledge_base: str = ""
-    """One of Bedrock's, by its id or the path of an SSM parameter that holds it: it looks for runbooks by
-    what they mean."""
+    """A Bedrock knowledge base for semantic runbook search, given by its id or the path of an SSM parameter that holds the id."""
     embedding: str = ""
-    """A model that puts in order what the words of a question have found: of Titan's with ``bedrock``, else one of the
-    server's."""
+    """The embedding model that re-ranks keyword search results: a Titan model with ``bedrock``, otherwise a model on the server."""
     within_s: Annotated[int, msgspec.Meta(ge=5, le=900)] = 120
-    """An answer that takes longer is given up."""
+    """Timeout in seconds for one LLM answer."""
     most: Most = Most()
     price: dict[str, Price] = {}
-    """By model: what it costs, where the table that comes along does not know or is out of date."""
+    """Prices by model name, for models that are missing or outdated in the bundled table."""
 
     def __post_init__(self) -> None:
-        """Refuse what names nobody, or would show a key to others."""
+        """Reject settings that name no LLM provider, are malformed or would expose the API key."""
         if not self.url and not self.bedrock:
             raise ValueError('name a server, url = "http://127.0.0.1:11434/v1", or bedrock = true')
         if self.key_file and self.key_variable:
             raise ValueError("name key_file or key_variable, not both")
         if self.key_variable and not _VARIABLE.fullmatch(self.key_variable):
-            # Who writes the key itself here shall not find it in a log.
+            # Do not echo the value: it may be the key itself, which must not reach a log.
             raise ValueError("key_variable is the name of an environment variable, not the key")
         if self.url:
             self._check_url()
@@ -107,18 +117,18 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def is_here(self) -> bool:
-        """Whether the server is on this machine."""
+        """Whether the LLM server is on this machine."""
         return urlsplit(self.url).hostname in LOOPBACK
 
     @property
     def embeds_here(self) -> bool:
-        """Whether a server on this machine says what runbooks are about, which bills nothing."""
+        """Whether embeddings are computed on this machine and are therefore free."""
         return bool(self.embedding) and not self.bedrock and self.is_here
 
     def on_bedrock(self, region: str) -> tuple[str, str]:
-        """Who is asked first in ``region``, and who when a check fails; empty for nobody.
+        """Return the first-choice and fallback Bedrock models for ``region``; "" means none.
 
-        A profile can be called from the regions of its geography alone, so what is asked by default depends on it.
+        The defaults depend on the region because an inference profile works only in its own geography.
         """
         cheap, strong = self.cheap_on_bedrock, self.strong_on_bedrock
         return (
@@ -128,17 +138,20 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def cheap_on_bedrock(self) -> str:
-        """Who is asked first in the USA; empty where a server of the user's own is."""
+        """The first-choice Bedrock model (by default a US profile).
+
+        Empty if the user's server goes first.
+        """
         return "" if self.url or not self.bedrock else self.model or CHEAP_ON_BEDROCK
 
     @property
     def strong_on_bedrock(self) -> str:
-        """Who is asked there when a check fails."""
+        """The fallback Bedrock model (by default a US profile). Empty if Bedrock is not used."""
         return (self.strong or STRONG_ON_BEDROCK) if self.bedrock else ""
 
 
 def _called_from(region: str, profile: str) -> str:
-    """The same model by the profile that ``region`` may call; as it is where no region is known."""
+    """Return the variant of an inference profile for ``region``, or unchanged without a region."""
     if not region or not profile:
         return profile
     geography = next((it for begins, it in _GEOGRAPHIES.items() if region.startswith(begins)), "")
@@ -146,7 +159,7 @@ def _called_from(region: str, profile: str) -> str:
 
 
 def with_deployed(models: Models, environment: Mapping[str, str]) -> Models:
-    """``models`` with what a deployment made for them, where they name nothing of their own."""
+    """Fill in the guardrail and knowledge base from a deployment's environment if they are unset."""
     if not models.bedrock:
         return models
     return msgspec.structs.replace(
@@ -157,10 +170,10 @@ def with_deployed(models: Models, environment: Mapping[str, str]) -> Models:
 
 
 def read_models(path: Path) -> Models | None:
-    """``[models]`` in a TOML file that may hold other tables too; None where there is none.
+    """Read the ``[models]`` table from a TOML file, or return None if there is none.
 
     Raises:
-        Malformed: the file or the table is wrong.
+        Malformed: The file or the table is invalid.
     """
     try:
         found = tables_in(path).get("models")
@@ -174,14 +187,14 @@ def read_models(path: Path) -> Models | None:
 
 
 def write_models(paths: RunPaths, models: Models) -> None:
-    """Say whom the scribe of the run at ``paths`` may ask, from its next start on."""
+    """Save the LLM settings in the data directory for the LLM worker's next start."""
     leave_orders(paths.scribe_orders, models)
 
 
 def ordered_models(paths: RunPaths) -> Models:
-    """Whom the scribe of the run at ``paths`` may ask.
+    """Read the LLM settings that were saved in the data directory for the LLM worker.
 
     Raises:
-        Malformed: nobody has said so, or the file is wrong.
+        Malformed: The file is missing or invalid.
     """
     return orders_in(paths.scribe_orders, Models)

@@ -1,4 +1,4 @@
-"""Amazon Titan's text embeddings: a vector that says what a text is about."""
+"""Client for Amazon Titan text embeddings."""
 
 import json
 from typing import Any
@@ -9,22 +9,22 @@ from engine.scribe.model import Embedded, NotWritten
 from engine.scribe.one_client import MakeClient, OneClient
 
 MOST_BYTES = 1 << 20
-"""Of an answer: the longest vector has 1,024 numbers."""
+"""Maximum size of a response. The longest vector has 1,024 numbers."""
 
 
 class Titan:
-    """One model of the family, by its id."""
+    """Client for one Amazon Titan embedding model."""
 
     def __init__(self, name: str, make_client: MakeClient) -> None:
-        """Ask the one called ``name``; whoever asks has to say how long."""
+        """Use the model id ``name``. The caller must apply its own timeout to requests."""
         self.name = name
         self._client = OneClient(make_client)
 
     async def embed(self, text: str) -> Embedded:
-        """The vector of ``text``.
+        """Return the embedding of ``text``.
 
         Raises:
-            NotWritten: there is none.
+            NotWritten: The call failed or returned no embedding.
         """
         answer = await aside(self._ask, text)
         vector, tokens = answer.get("embedding"), answer.get("inputTextTokenCount")
@@ -35,7 +35,7 @@ class Titan:
         return Embedded(tuple(map(float, vector)), int(tokens or 0))
 
     def _ask(self, text: str) -> dict[str, Any]:
-        # boto3 takes half a second to import: only for those who use it.
+        # Import boto3 only when needed, because that takes half a second.
         from engine.aws.clients import AWS_ERRORS, code_of
 
         try:

@@ -1,7 +1,8 @@
-"""What the router would have cost on tasks that others gave to each model alone (pure).
+"""Estimate of the LLM router's cost and quality from third-party single-model benchmarks. No I/O.
 
-The router asks the cheap model, checks its answer, and asks the strong one where that fails. How many wrong answers a
-check catches decides what comes of it, so that is told for several shares and promised for none.
+The router tries the cheap model, validates its answer, and falls back to the strong model. The
+outcome depends on how many wrong answers validation catches, so it is estimated for several rates
+and none is guaranteed.
 """
 
 from collections.abc import Iterator, Mapping
@@ -10,38 +11,38 @@ from typing import Annotated
 import msgspec
 
 CAUGHT = (0.9, 0.7, 0.5)
-"""Shares of wrong answers that a check catches."""
+"""Assumed fractions of wrong answers that validation catches."""
 REFUSED = 0.1
-"""Of right ones, which are asked for again in vain."""
+"""Assumed fraction of correct answers that validation rejects, causing an unnecessary retry."""
 Count = Annotated[int, msgspec.Meta(ge=0)]
 
 
 class Result(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What one model made of all tasks."""
+    """One model's accuracy and cost over all tasks of a benchmark."""
 
     right: Count
     of: Annotated[int, msgspec.Meta(ge=1)]
     dollars: Annotated[float, msgspec.Meta(gt=0)]
-    """For all of them."""
+    """Total cost in dollars for all tasks."""
 
     def __post_init__(self) -> None:
-        """Refuse more right answers than tasks."""
+        """Reject a result with more correct answers than tasks."""
         if self.right > self.of:
             raise ValueError(f"{self.right} right ones of {self.of}")
 
     @property
     def share(self) -> float:
-        """Of right answers."""
+        """The fraction of correct answers."""
         return self.right / self.of
 
     @property
     def each(self) -> float:
-        """Dollars a task."""
+        """The average cost per task in dollars."""
         return self.dollars / self.of
 
 
 class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What somebody measured of several models on the same tasks."""
+    """A benchmark of several models on the same tasks."""
 
     name: str
     source: str
@@ -50,20 +51,23 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Studies(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A file of them."""
+    """The contents of a file of benchmark studies."""
 
     study: Annotated[tuple[Study, ...], msgspec.Meta(min_length=1)]
 
 
 class Routed(msgspec.Struct, frozen=True):
-    """The router beside the strong model alone, as shares of that."""
+    """The router's savings and quality, as fractions of using only the strong model."""
 
     saved: float
     quality: float
 
 
 def routed(cheap: Result, strong: Result, caught: float) -> Routed:
-    """What comes of asking ``cheap`` first, where a check catches the share ``caught`` of its wrong answers."""
+    """Estimate the result of trying ``cheap`` first and falling back to ``strong``.
+
+    ``caught`` is the fraction of wrong answers that validation catches.
+    """
     again = caught * (1 - cheap.share) + REFUSED * cheap.share
     right = (1 - REFUSED) * cheap.share + again * strong.share
     cost = cheap.each + again * strong.each
@@ -71,7 +75,7 @@ def routed(cheap: Result, strong: Result, caught: float) -> Routed:
 
 
 def report(study: Study) -> Iterator[tuple[str, ...]]:
-    """A row for each model that may be asked first, the one that is right most often being the strong one."""
+    """Yield a header and a table row for each first-choice model, with the best as fallback."""
     name = strongest(study.model)
     strong = study.model[name]
     catches = (f"{100 * it:.0f} % caught" for it in CAUGHT)
@@ -89,5 +93,8 @@ def report(study: Study) -> Iterator[tuple[str, ...]]:
 
 
 def strongest(models: Mapping[str, Result]) -> str:
-    """The model that is right most often; of equals the dearest, which is what one would save beside."""
+    """Return the most accurate model.
+
+    On a tie return the most expensive, as the savings baseline.
+    """
     return max(models, key=lambda name: (models[name].share, models[name].each))

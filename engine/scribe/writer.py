@@ -1,4 +1,4 @@
-"""Has one order written: the cheap model, a check, the strong one, or nobody; and counts what it costs."""
+"""The LLM router: tries the cheap model, validates, falls back to the strong one, records costs."""
 
 import asyncio
 import random
@@ -21,25 +21,25 @@ from engine.scribe.routes import Tier, tiers_of
 from engine.scribe.settings import Most
 
 COMPARED = 0.05
-"""Share of the cheap model's good answers that the strong one is asked for too, to measure quality."""
+"""Fraction of the cheap model's valid answers that are also requested from the fallback model to measure quality."""
 MOST_AT_ONCE = 2
 MOST_WAITING = 8
 TRIES = 3
-"""Of one model that is busy."""
+"""Maximum number of attempts with one model, for example while it is rate-limited."""
 MOST_PAUSE_S = 20.0
 TO_THINK = 4_000
-"""Tokens for a model that thinks before it writes; the strong ones do."""
+"""Extra token allowance for models that reason before answering, as the fallback models do."""
 REPEATED = 5
-"""So many words in a row that others wrote, too, are theirs."""
+"""An answer that repeats this many consecutive words of an external text counts as relying on it."""
 LEAST_CHARACTERS = 2_000
-"""A model with room for less is of no use."""
+"""A model whose context holds fewer characters than this is not retried."""
 
 log = structlog.get_logger()
 Tell = Callable[[str], None]
 
 
 class Offer(NamedTuple):
-    """A model that may be asked, by name, and what it costs."""
+    """An available model with its name and price."""
 
     model: Model
     name: str
@@ -47,7 +47,7 @@ class Offer(NamedTuple):
 
 
 class _Try(NamedTuple):
-    """What came of one model."""
+    """The result of asking one model, including retries."""
 
     draft: Draft | None
     briefing: Briefing | None
@@ -56,14 +56,14 @@ class _Try(NamedTuple):
 
 
 class _Good(NamedTuple):
-    """An answer of a cheap model that passed, which the strong one shall give too."""
+    """A request that the cheap model answered validly, queued for comparison with the fallback model."""
 
     order: Order
     asked: str
 
 
 class Writer:
-    """Has texts written."""
+    """Router that sends each request to the models in order until one gives a valid answer."""
 
     def __init__(
         self,
@@ -73,7 +73,7 @@ class Writer:
         clock: Clock,
         rng: random.Random,
     ) -> None:
-        """Ask who is in ``offers``, for no more than ``most``."""
+        """Route requests to the models in ``offers``, within the budget ``most``."""
         self.offers = offers
         self._most = most
         self._accounts = accounts
@@ -83,12 +83,15 @@ class Writer:
         self._to_compare: asyncio.Queue[_Good] = asyncio.Queue(MOST_WAITING)
         self._waiting = 0
         self._room: dict[str, int] = {}
-        """By model, how many characters fit in, where it once said so."""
+        """Maximum prompt length in characters for each model that has reported a context limit."""
         self._thinkers: set[str] = set()
-        """Models whose answers were cut off before they had written them."""
+        """Models that have hit the token limit and therefore get extra tokens for reasoning."""
 
     async def write(self, order: Order, tell: Tell) -> Written | Unwritten:
-        """The text, once it has passed its checks; ``tell`` hears what is being done."""
+        """Return a validated answer to ``order``, or a failure.
+
+        Progress is reported to ``tell``.
+        """
         if self._waiting >= MOST_WAITING:
             return Unwritten("too much is being written already; ask again in a minute")
         self._waiting += 1
@@ -117,7 +120,7 @@ class Writer:
                 tiers.append(Tier.CHEAP)
         return Unwritten(why)
 
-    # --- is the cheap model as good? ----------------------------------------------------------------
+    # --- quality comparison with the fallback model -----------------------------------------------
 
     def _choose(self, good: _Good, offer: Offer) -> None:
         strong = self.offers.get(Tier.STRONG)
@@ -127,16 +130,19 @@ class Writer:
             self._to_compare.put_nowait(good)
 
     async def compare(self) -> None:
-        """Ask the strong model for a few of the others' good answers too, until cancelled; nobody reads them."""
+        """Repeat sampled requests with the fallback model until cancelled.
+
+        The answers are not shown.
+        """
         while True:
             await self.compare_next()
 
     async def compare_next(self) -> None:
-        """Ask it for the next one, as soon as there is one."""
+        """Wait for the next sampled request and repeat it with the fallback model."""
         good = await self._to_compare.get()
         await self._try(good.order, Tier.STRONG, good.asked, compares=True)
 
-    # --- one model ----------------------------------------------------------------------------------
+    # --- calling one model ------------------------------------------------------------------------
 
     async def _try(self, order: Order, tier: Tier, asked: str, *, compares: bool = False) -> _Try:
         offer, why = self.offers[tier], ""
@@ -174,9 +180,9 @@ class Writer:
         return _Try(None, None, why)
 
     def _makes_room(self, offer: Offer, briefing: Briefing, context_tokens: int) -> bool:
-        """Note how little fits into a model; False where that is no use."""
+        """Record a model's context limit, and return whether a shorter prompt is worth trying."""
         prompt = briefing.prompt
-        # As many characters a token as the prompt had that was too long, and a tenth less.
+        # Assume three characters per token, as the prompt's estimate does, less a 10 % margin.
         room = int(2.7 * (context_tokens - prompt.most_tokens))
         if room < LEAST_CHARACTERS or room >= len(prompt.system) + len(prompt.user):
             return False
@@ -199,7 +205,7 @@ class Writer:
 
 
 def _failed(error: NotWritten) -> Settled:
-    # What was refused before it began costs nothing; what broke off may have cost all of it.
+    # A request rejected before it started is free. An interrupted one may have been billed in full.
     return Settled("failed", str(error), None if error.may_be_billed else Usage())
 
 
@@ -221,7 +227,7 @@ def _written(draft: Draft, order: Order, briefing: Briefing, model: str, cost: i
 
 
 def marks_of(draft: Draft, order: Order) -> list[str]:
-    """What a reader must know before he believes ``draft``."""
+    """Return warnings if ``draft`` disagrees with the agents or relies on external text."""
     found, suspect = [], draft.suspect
     if suspect is not None and suspect != order.cause:
         found.append(
@@ -240,7 +246,10 @@ def marks_of(draft: Draft, order: Order) -> list[str]:
 
 
 def _rests_on(draft: Draft, order: Order) -> Iterator[str]:
-    """Whose words ``draft`` names as its evidence, or repeats where no evidence of ours has them."""
+    """Yield the external sources that ``draft`` cites or copies phrases from.
+
+    Phrases that also occur in the built-in evidence do not count.
+    """
     cited = {name for said in draft.sentences for name in said.evidence}
     ours = {run for it in order.pieces for run in _runs(it.text)}
     said = {run for it in draft.sentences for run in _runs(it.text)} - ours
@@ -252,6 +261,6 @@ def _rests_on(draft: Draft, order: Order) -> Iterator[str]:
 
 
 def _runs(text: str) -> set[tuple[str, ...]]:
-    """Every few words of ``text`` that follow one another."""
+    """Return every sequence of ``REPEATED`` consecutive words in ``text``."""
     words = re.findall(r"\w+", text.lower())
     return {tuple(words[at : at + REPEATED]) for at in range(len(words) - REPEATED + 1)}

@@ -1,1 +1,1 @@
-"""Telling people: which messages should stand now, and how they get there (``docs/telling.md``)."""
+"""The notifier: decides which notifications are due and delivers them (``docs/telling.md``)."""

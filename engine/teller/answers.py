@@ -1,4 +1,4 @@
-"""What people say to a message, and how it becomes an ordered operation in their name (pure)."""
+"""Conversion of people's acknowledgements and notes into signed ledger operations. No I/O."""
 
 from collections.abc import Iterable
 
@@ -24,30 +24,36 @@ from engine.vocabulary import (
 )
 
 TELLER = AuthorId("teller")
-"""Who speaks for people; operators appoint it: ``main.py tell --appoint``."""
+"""Author id under which the notifier submits people's responses.
+
+Operators authorize it with ``main.py tell --appoint``.
+"""
 MOST_PERSON = 80
 SAY_AGAIN_MS = 15_000
-"""What is not in the log by then is signed anew: an epoch may have begun meanwhile."""
+"""An operation that is not in the ledger after this long is signed again, since a new epoch may have begun."""
 MOST_WAITING = 256
 MOST_CALLS = 64
-"""Of these that tell who was called: what people said is worth more."""
+"""Maximum number of pending page records.
+
+The limit leaves room for people's responses, which matter more.
+"""
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """Somebody's word on a message."""
+    """A person's response to a notification: an acknowledgement or a note."""
 
     id: str
-    """The other side's own name for it: it may tell us twice."""
+    """The channel's id for the response, used to ignore duplicate deliveries."""
     message: str
-    """Name of the message that he answers."""
+    """The name of the notification that the person responded to."""
     person: str
     way: str
     text: str = ""
-    """His note; empty where he only looks after it."""
+    """The person's note, or empty for a plain acknowledgement."""
 
 
 class Waiting(msgspec.Struct, omit_defaults=True):
-    """One thing that is to stand in the log."""
+    """An acknowledgement, note or page record that is not yet in the ledger."""
 
     id: str
     incident: str
@@ -56,30 +62,34 @@ class Waiting(msgspec.Struct, omit_defaults=True):
     text: str = ""
     until_ms: int = 0
     counter: int = 0
-    """Under which number it was said last; 0 before."""
+    """The counter of the last submission, or 0 if it has not been submitted."""
     said_ms: int = 0
     called_ms: int = 0
-    """When somebody was called by that way; 0 for what a person said."""
+    """For a page record, the time of the page. It is 0 for a person's response."""
 
 
 class Speech(msgspec.Struct, omit_defaults=True):
-    """What people said and the log does not have yet; it survives the teller."""
+    """Queue of the notifier's operations that are not yet in the ledger.
+
+    It persists across restarts.
+    """
 
     waiting: list[Waiting] = []
     heard: list[str] = []
-    """The newest answers that were taken."""
+    """The ids of recently received responses, for deduplication."""
     counter: int = 0
 
     def is_new(self, answer: Answer) -> bool:
-        """Whether nobody told us of ``answer`` before; from now on somebody has."""
+        """Record the id of ``answer``, and return whether it had not been received before."""
         is_new = answer.id not in self.heard
-        # The newest stay: who is asked again and again says the same again and again.
+        # Move a repeated id to the end, because a polled channel returns the same response again
+        # and again.
         others = [it for it in self.heard if it != answer.id]
         self.heard = [*others[1 - MOST_WAITING :], answer.id]
         return is_new
 
     def add(self, answer: Answer, incidents: Iterable[str], until_ms: int) -> None:
-        """Have it said of each of ``incidents``."""
+        """Queue ``answer`` as one operation for each of ``incidents``."""
         person = plain(answer.person, MOST_PERSON) or "somebody"
         text = plain(answer.text, MAX_TEXT)
         for key in incidents:
@@ -88,17 +98,17 @@ class Speech(msgspec.Struct, omit_defaults=True):
         del self.waiting[:-MOST_WAITING]
 
     def call(self, way: str, incidents: Iterable[str], now_ms: int) -> None:
-        """Have it said that somebody was called by ``way`` about each of ``incidents``."""
+        """Queue a record for each of ``incidents`` that a page was sent on the channel ``way``."""
         for key in incidents:
             if sum(bool(it.called_ms) for it in self.waiting) < MOST_CALLS:
                 name = f"called {way} {now_ms} {key}"
                 self.waiting.append(Waiting(name, key, "", way, called_ms=now_ms))
 
     def say(self, situation: Situation, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
-        """What is to be brought into the log now, signed; nothing while the teller may not speak."""
+        """Return the signed submissions that are due, or none if the notifier is not authorized."""
         if situation.speaker != signer.public_key.hex():
             return ()
-        # Of an incident that is over nothing more is said: a late word reopens nothing.
+        # Drop acknowledgements of closed incidents, so that a late one reopens nothing.
         open_keys = {trouble.key for trouble in situation.troubles if not trouble.is_own}
         self.waiting = [
             it
@@ -110,7 +120,7 @@ class Speech(msgspec.Struct, omit_defaults=True):
         return tuple(self._signed(it, situation, signer, now_ms) for it in due)
 
     def _signed(self, it: Waiting, situation: Situation, signer: Signer, now_ms: int) -> bytes:
-        # The wall clock keeps numbers rising, whatever is lost of the teller's files.
+        # Using the wall clock keeps the counter increasing even if the notifier's files are lost.
         self.counter = it.counter = max(self.counter + 1, now_ms)
         it.said_ms = now_ms
         submission = Submission(
@@ -125,7 +135,10 @@ class Speech(msgspec.Struct, omit_defaults=True):
 
 
 def operation_of(it: Waiting) -> Acknowledged | Remarked | Told:
-    """What the log gets; however often it is said, it counts once by its command."""
+    """Return the ledger operation for a pending item.
+
+    Its command id makes resubmission idempotent.
+    """
     if it.called_ms:
         return Told(CALLED, it.called_ms, IncidentKey(it.incident), (Fact("way", it.way),))
     command, incident = CommandId(it.id[-MAX_TEXT:]), IncidentKey(it.incident)

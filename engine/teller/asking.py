@@ -1,4 +1,4 @@
-"""Has questions of people answered by ``main.py ask``, in a process of its own that has none of the teller's tokens."""
+"""Answering of chat questions by running ``main.py ask`` without the notifier's tokens."""
 
 import asyncio
 import os
@@ -15,27 +15,27 @@ from engine.process.supervisor import end
 from engine.teller.secrets import without_secrets
 
 WITHIN_S = 60.0
-"""For our own words."""
+"""Timeout for a built-in answer, which uses no LLM."""
 MODEL_WITHIN_S = 300.0
 MOST_BYTES = 1 << 20
 
 
 class Said(msgspec.Struct, frozen=True):
-    """A statement, and the ids of its evidence."""
+    """One statement of an answer, with the ids of its evidence."""
 
     text: str
     evidence: tuple[str, ...] = ()
 
 
 class Part(msgspec.Struct, frozen=True):
-    """What belongs together."""
+    """A group of related statements under a heading."""
 
     heading: str
     statements: tuple[Said, ...]
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """An answer as ``main.py ask --json`` writes it."""
+    """An answer in the format printed by ``main.py ask --json``."""
 
     lead: tuple[Said, ...]
     parts: tuple[Part, ...] = ()
@@ -44,18 +44,18 @@ class Reply(msgspec.Struct, frozen=True):
 
 
 class Asking:
-    """Asks about one run."""
+    """Callable that answers questions about one instance by running ``ask`` in a subprocess."""
 
     def __init__(self, run: Path, environment: Mapping[str, str] = os.environ) -> None:
-        """Ask about the run in the folder ``run``."""
+        """Use the data directory ``run``, and ``environment`` without its secrets."""
         self._run = run
         self._environment = without_secrets(environment)
 
     async def __call__(self, text: str, *, by_model: bool = False) -> Reply:
-        """The answer to ``text``, in our own words unless ``by_model``.
+        """Return the answer to ``text``, written by an LLM only if ``by_model`` is set.
 
         Raises:
-            Malformed: there is none; says why.
+            Malformed: The command failed or timed out. The message gives the reason.
         """
         words = [] if by_model else ["--no-model"]
         child = await asyncio.create_subprocess_exec(
@@ -80,5 +80,5 @@ class Asking:
         except msgspec.DecodeError:
             lines = complaint.decode(errors="replace").strip().splitlines()
             last = lines[-1] if lines else "the command ended without a word"
-            # Errors begin with the command's name.
+            # Strip the command name from the start of the error message.
             raise Malformed(last.partition(" ask: ")[2] or last) from None

@@ -1,4 +1,7 @@
-"""Which messages should stand now: one for one incident, one for a storm, one for what comes and goes (pure)."""
+"""Grouping of incidents into notifications. No I/O.
+
+There is one notification per incident, one summary for an alert storm, and one for a flapping incident.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 
@@ -10,66 +13,75 @@ from engine.teller.novelty import CauseHistory, FailureHistory, fault_of
 from engine.teller.situation import Alarm, Fact, Situation, Stage, Trouble
 
 MOST_OWN = 5
-"""Incidents that have a message of their own at once; all further ones share a summary."""
+"""Maximum number of simultaneous incidents with their own notification.
+
+Further ones share a summary.
+"""
 MOST_TOLD = 10
-"""Of a summary's incidents that are over."""
+"""Maximum number of resolved incidents listed in a summary notification."""
 CALM_MS = 600_000
-"""What comes back within this time is told in the message that it had."""
+"""An incident that recurs within this time reuses its previous notification."""
 SETTLED_MS = 30_000
-"""What is over for so long is said to be over where saying it makes a noise."""
+"""Channels that alert people report a resolution only after it has lasted this long."""
 FLAPS = 3
-"""What came so often comes and goes: it is over when it has been calm."""
+"""A fault that has occurred this often is flapping.
+
+It counts as resolved only after a quiet period.
+"""
 LASTS_NOT = 5
-"""What came so often is not mended by being mended: people are needed."""
+"""A fault that has occurred this often pages people, because the automatic fix does not last."""
 MOST_FAULTS = 16
-"""Of one subject, that are counted; the one that ended longest ago is forgotten."""
+"""Maximum number of distinct faults counted per subject.
+
+The one that ended longest ago is dropped.
+"""
 PATIENCE_MS = 300_000
-"""What the swarm has not mended by then is for people, whatever it still tries."""
+"""An incident that is still open after this long pages people, even if the swarm is still trying."""
 SAME_PLAN_MS = 60_000
-"""What waits for somebody's word again within this time is no other question: a plan is made anew with each pid."""
+"""An approval request within this time of the last one is not new, because the plan is recreated for each new pid."""
 MOST_KEPT_MS = 24 * 3_600_000
-"""A message that cannot be ended anywhere for a day is given up."""
+"""If the resolution of a notification cannot be delivered for this long, it is dropped."""
 FLAPPING_BUT_RESOLVED = f"resolved; this stays open until {CALM_MS // 60_000} min pass without it"
 
 
 class Case(msgspec.Struct, omit_defaults=True):
-    """Trouble with one subject, from its first sign until it has been calm."""
+    """The incidents of one subject, from the first one until a quiet period has passed."""
 
     subject: str
     home: str
-    """The name of the message that it is told in."""
+    """The name of the notification that reports this group."""
     since_ms: int
     last: Trouble
-    """As it was seen last."""
+    """The most recently seen incident of the group."""
     shared: bool = False
-    """Whether the message is a summary."""
+    """Whether the group's notification is a summary shared with other groups."""
     times: int = 0
     open: dict[str, Trouble] = {}
     ended_ms: int = 0
     how: str = ""
     was: str = ""
-    """What was wrong, told afterwards."""
+    """The title of the last incident in the past tense, set once it is resolved."""
     faults: dict[str, int] = {}
-    """How often each fault has ended, by its name."""
+    """How often each fault has ended, by fault name."""
     asked: int = 0
-    """How often something began to wait for somebody's word after it had been told."""
+    """Number of new approval requests since the group was first reported."""
     asked_ms: int = 0
-    """When something waited for it last."""
+    """The last time a plan was waiting for approval."""
     approved: int = 0
-    """How many plans somebody had said yes to by then."""
+    """Number of plans that had been approved at ``asked_ms``."""
     outdated: list[int] = []
-    """Until when the words would hold that were said before: they were about less."""
+    """Expiry times that identify acknowledgements made obsolete by a later approval request."""
     left: str = ""
-    """What is still to do though it is over."""
+    """The manual follow-up that remains after the resolution."""
     causes: CauseHistory = msgspec.field(default_factory=CauseHistory)
     revision: int = 0
-    """The board's revision when the case last had a new incident or a new cause."""
+    """The grouper's revision when this group last had a new incident or a new cause."""
     was_urgent: bool = False
     failures: FailureHistory = msgspec.field(default_factory=FailureHistory)
 
     @property
     def title(self) -> str:
-        """What is wrong, or was."""
+        """The title of the open incidents, or of the last resolved one."""
         if not self.open:
             return self.was or self.last.title
         newest, *older = dict.fromkeys(it.title for it in reversed(self.open.values()))
@@ -77,27 +89,30 @@ class Case(msgspec.Struct, omit_defaults=True):
 
     @property
     def again(self) -> int:
-        """How often the fault has come that it has now, or had last: another one is news."""
+        """How often the current or last fault has occurred. Other faults are counted separately."""
         return self.faults.get(fault_of(self.last), 0) + (self.last.key in self.open)
 
 
 class Acknowledgement(msgspec.Struct, frozen=True, array_like=True):
-    """Somebody's word that he looks after it."""
+    """A person's acknowledgement of an incident, with its expiry time."""
 
     person: str
     until_ms: int
 
 
 class Board(msgspec.Struct, omit_defaults=True):
-    """All that has to be remembered between two looks; it survives the teller."""
+    """State machine that groups incidents into notifications. It persists across restarts."""
 
     cases: list[Case] = []
     acknowledged: dict[str, Acknowledgement] = {}
-    """By incident or alarm: what people said to the teller, which counts at once and without a quorum."""
+    """Acknowledgements that the notifier received, by incident or alarm.
+
+    They take effect at once, without a quorum.
+    """
     own: tuple[Alarm, ...] = ()
-    """The swarm's own alarms that stand."""
+    """The active alarms about the swarm's own health."""
     revision: int = 0
-    """Counts the new incidents and new causes of all cases."""
+    """Counter of the new incidents and new causes in all groups."""
 
     def step(
         self,
@@ -106,13 +121,14 @@ class Board(msgspec.Struct, omit_defaults=True):
         now_ms: int,
         standing: Collection[str] = (),
     ) -> list[Message]:
-        """The messages that should stand at ``now_ms`` (Unix), the oldest first.
+        """Update the groups and return the current notifications at Unix ``now_ms``, oldest first.
 
-        ``standing`` names those that somebody still has before his eyes: they are not forgotten yet.
+        ``standing`` names the notifications that some channel still shows as open. Their groups are
+        kept longer.
         """
         self.own = tuple(own)
         for case in self.cases:
-            # A clock that was put back shall delay neither a call nor an end.
+            # A clock that was set back must not delay a page or a resolution.
             case.since_ms, case.ended_ms = min(case.since_ms, now_ms), min(case.ended_ms, now_ms)
         troubles = [*situation.troubles, *(_trouble_of(alarm) for alarm in self.own)]
         for trouble in troubles:
@@ -139,14 +155,14 @@ class Board(msgspec.Struct, omit_defaults=True):
         ]
 
     def acknowledge(self, keys: Iterable[str], person: str, until_ms: int) -> list[str]:
-        """Note that ``person`` looks after what is still open of ``keys``; returns these."""
+        """Record that ``person`` acknowledged ``keys``, and return the keys that are still open."""
         open_keys = {key for case in self.cases for key in case.open}
         found = [key for key in keys if key in open_keys]
         for key in found:
             self.acknowledged[key] = Acknowledgement(person, until_ms)
         return found
 
-    # --- what began, and what ended -----------------------------------------------------------------
+    # --- new and resolved incidents ---------------------------------------------------------------
 
     def _take(self, trouble: Trouble, cluster: str, now_ms: int) -> None:
         case = next((it for it in self.cases if _goes_on(it, trouble, now_ms)), None)
@@ -177,14 +193,17 @@ class Board(msgspec.Struct, omit_defaults=True):
         case.revision = self.revision
 
     def _ask(self, case: Case, trouble: Trouble, now_ms: int) -> None:
-        """Whoever looks after something has not seen the plan that waits for a word since."""
+        """Track approval requests.
+
+        A new request cancels earlier acknowledgements, which predate its plan.
+        """
         if trouble.stage is Stage.PEOPLE:
-            case.asked_ms = 0  # They are told to mend it themselves: the next question is news.
+            case.asked_ms = 0  # People were asked to fix it manually, so the next approval request counts as new.
         if trouble.stage is not Stage.ASKS:
             return
         before = case.open.get(trouble.key)
         is_new = before is not None and before.stage is not Stage.ASKS
-        # Whoever has said yes takes it for mended, and does not look again.
+        # The person who approved the last plan assumes that it worked and will not check again.
         was_in_vain = before is not None and trouble.approved > case.approved
         if was_in_vain or (is_new and now_ms - case.asked_ms >= SAME_PLAN_MS):
             told = self.acknowledged.pop(trouble.key, None)
@@ -193,7 +212,7 @@ class Board(msgspec.Struct, omit_defaults=True):
         case.asked_ms, case.approved = now_ms, trouble.approved
 
     def _home(self, trouble: Trouble, cluster: str, now_ms: int) -> tuple[str, bool]:
-        """In which message something new is told, and whether it shares that."""
+        """Return the notification name for a new incident, and whether that is a shared summary."""
         name = name_of(cluster, trouble.key)
         lively = [it for it in self.cases if it.open or now_ms - it.ended_ms < CALM_MS]
         if trouble.is_own or len({it.home for it in lively if _has_own(it)}) < MOST_OWN:
@@ -220,7 +239,7 @@ class Board(msgspec.Struct, omit_defaults=True):
             if gone and not case.open:
                 case.ended_ms = ended_ms
 
-    # --- in words -----------------------------------------------------------------------------------
+    # --- notification text ------------------------------------------------------------------------
 
     def _message(self, cases: Sequence[Case], fleet: str, now_ms: int) -> Message:
         stages = [_stage(case, now_ms) for case in cases]
@@ -255,7 +274,7 @@ class Board(msgspec.Struct, omit_defaults=True):
         )
 
     def _who(self, cases: Iterable[Case], now_ms: int) -> str:
-        """Who looks after all of it that needs somebody; empty while one thing has nobody."""
+        """Return who acknowledged the urgent incidents, or "" if any of them is unacknowledged."""
         said = [
             self._who_has(case, it)
             for case in cases
@@ -271,7 +290,7 @@ class Board(msgspec.Struct, omit_defaults=True):
 
 
 def name_of(cluster: str, key: str) -> str:
-    """What the message that begins with ``key`` is called for ever."""
+    """Return the stable name of the notification whose first incident is ``key``."""
     return digest_of("message name", cluster.encode(), key.encode()).hex()[:20]
 
 
@@ -327,7 +346,7 @@ def _facts(case: Case, stage: Stage) -> tuple[Fact, ...]:
 
 
 def _summary(cases: Sequence[Case], stages: Sequence[Stage]) -> tuple[str, tuple[Fact, ...]]:
-    """Everything that is open by name, and how much is over."""
+    """Return a summary's title and facts: each open incident, and the number resolved."""
     waits = {Stage.MENDING: "the swarm is on it"}
     open_ones = [
         Fact(case.title, waits.get(stage) or case.last.do or "needs you")
@@ -343,7 +362,7 @@ def _summary(cases: Sequence[Case], stages: Sequence[Stage]) -> tuple[str, tuple
 
 
 def _and_others(titles: Sequence[str]) -> str:
-    """The first by name, as whoever is woken reads nothing else at first."""
+    """Return the first title and a count of the rest, since a paged person first reads only that."""
     more = len(titles) - 1
     others = f" and {more} further incident{'s' if more > 1 else ''}" if more else ""
     return f"{titles[0]}{others}"

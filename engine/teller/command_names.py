@@ -1,6 +1,6 @@
-"""Commands in notifications, spelled as the user has to type them. No I/O.
+"""Spelling of commands in notifications as the user must type them. No I/O.
 
-The source says ``main.py``, which does not exist in an installed copy.
+The source code writes ``main.py``, which does not exist in an installed copy.
 """
 
 import re
@@ -17,7 +17,10 @@ _CALL = re.compile(rf"(?<![\w./-])main\.py(?= (?:{_COMMANDS})\b)")
 
 
 def with_program_name(message: Message) -> Message:
-    """Return ``message`` with this copy's name in each command. Quoted log text is not changed."""
+    """Replace ``main.py`` in a message's commands with the installed program name.
+
+    Quoted log text is not changed.
+    """
     facts = (it if it.is_log_text else replace(it, words=_named(it.words)) for it in message.facts)
     alarm = message.alarm and replace(message.alarm, remedy=_named(message.alarm.remedy))
     return replace(message, facts=tuple(facts), do=_named(message.do), alarm=alarm)

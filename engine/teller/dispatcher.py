@@ -1,4 +1,4 @@
-"""From what the engine says and what people answered to what each way should show now (pure)."""
+"""Routing of notifications to channels, from the engine's status and people's responses. No I/O."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple
@@ -21,42 +21,45 @@ from engine.teller.situation import Alarm, Situation
 from engine.vocabulary import Told
 
 MOST_REMEMBERED = 500
-"""Messages of which it is known what they were about."""
+"""Maximum number of notifications whose incident key is remembered."""
 
 
 class Member(NamedTuple):
-    """One way as the dispatcher knows it."""
+    """The routing properties of one notification channel."""
 
     name: str
     habit: Habit
     hears_all: bool
     steps: tuple[int, ...] = ()
-    """When it is its turn to be paged; where it has none, it hears of every page."""
+    """The paging steps that use this channel. A channel without steps receives every page."""
     person: str = ""
-    """Who alone reads it: his messages have a link by which he can answer. Empty where several may."""
+    """The channel's only recipient, whose messages get a personal response link.
+
+    Empty if there may be several.
+    """
     to: str = ""
-    """Who is called by it, as the settings name him."""
+    """The recipients of the channel, as written in the settings."""
 
 
 class Memory(msgspec.Struct, omit_defaults=True):
-    """All that survives the teller."""
+    """The dispatcher's state, which persists across notifier restarts."""
 
     board: Board = msgspec.field(default_factory=Board)
     calls: Calls = msgspec.field(default_factory=Calls)
     speech: Speech = msgspec.field(default_factory=Speech)
     about: dict[str, str] = {}
-    """By message, the newest incident that was told in it: people ask about it when it is over, too."""
+    """The newest incident key of each notification, kept because people also ask about resolved incidents."""
     alarm_causes: AlarmCauses = msgspec.field(default_factory=AlarmCauses)
 
 
 class Dispatcher:
-    """Decides; it sends nothing itself."""
+    """Logic that decides which notifications each channel should show. It sends nothing itself."""
 
     def __init__(self, tell: Tell, members: Sequence[Member], state: bytes = b"") -> None:
-        """Go on with ``state``, which an earlier dispatcher had.
+        """Resume from ``state``, as saved by a previous dispatcher.
 
         Raises:
-            Malformed: another release wrote it.
+            Malformed: The state is invalid, for example because another release wrote it.
         """
         self._tell = tell
         self._members = members
@@ -69,18 +72,18 @@ class Dispatcher:
 
     @property
     def state(self) -> bytes:
-        """All that a later dispatcher needs to go on."""
+        """The serialized state, from which a later dispatcher can resume."""
         return msgspec.json.encode(self._memory)
 
     @property
     def alarms(self) -> tuple[Alarm, ...]:
-        """The swarm's own alarms that stand."""
+        """The active alarms about the swarm's own health."""
         return self._memory.board.own
 
     @property
     def passed_over(self) -> set[int]:
-        """The steps whose way took no page, so that the next one was used."""
-        # An earlier teller may have had a longer list.
+        """The paging steps that were skipped because their channel failed to deliver the page."""
+        # The saved state may be from settings with more paging steps.
         return self._memory.calls.passed_over & set(range(len(self._tell.steps)))
 
     def step(
@@ -92,15 +95,15 @@ class Dispatcher:
         standing: Collection[str],
         has: Callable[[str, Message], bool],
     ) -> dict[str, list[tuple[Message, Listener]]]:
-        """By way, the messages that should stand there and what is asked of it about each.
+        """Return the current notifications for each channel, with their delivery options.
 
         Args:
-            situation: what the engine said last.
-            silent_ms: how long ago that was.
-            now_ms: Unix milliseconds.
-            monotonic_ms: a clock that never goes back.
-            standing: names of the messages that somebody has before his eyes.
-            has: whether a way has got a page.
+            situation: The engine's latest status.
+            silent_ms: The age of that status.
+            now_ms: The current time in Unix milliseconds.
+            monotonic_ms: The current time on a monotonic clock.
+            standing: The names of the notifications that some channel still shows as open.
+            has: Function that checks whether a channel has delivered a page.
         """
         own = self._own.step(situation, silent_ms, monotonic_ms)
         grouped = self._memory.board.step(situation, own, now_ms, standing)
@@ -142,7 +145,7 @@ class Dispatcher:
             del about[name]
 
     def incident_of(self, message: str) -> str:
-        """The key of the incident that ``message`` is or was about; empty for none."""
+        """Return the key of the incident that the notification ``message`` reports, or ""."""
         return self._memory.about.get(message, "")
 
     def _listener(self, member: Member, message: Message, *, quiet: bool) -> Listener:
@@ -151,15 +154,15 @@ class Dispatcher:
         rounds = calls.round(message, is_listed=bool(member.steps))
         return Listener(member.habit, member.hears_all, called, rounds, quiet)
 
-    # --- what people say ------------------------------------------------------------------------
+    # --- responses from people --------------------------------------------------------------------
 
     @property
     def messages(self) -> Collection[Message]:
-        """All that stand."""
+        """The current notifications."""
         return self._messages.values()
 
     def take(self, answer: Answer, now_ms: int) -> bool:
-        """Take somebody's word; False when it is known, or about nothing that is open."""
+        """Record a person's response. Return False if it is a duplicate or nothing is open."""
         message = self._messages.get(answer.message)
         if message is None or not message.keys or not self._memory.speech.is_new(answer):
             return False
@@ -172,14 +175,14 @@ class Dispatcher:
         return True
 
     def called(self, way: str, message: Message, situation: Situation, now_ms: int) -> None:
-        """Note who was called, where the log takes that."""
+        """Queue a record of a sent page for the ledger, if the ledger accepts such records."""
         if situation.speaker and situation.format >= Told.SINCE:
             own = {alarm.id for alarm in self.alarms}
             keys = [key for key in message.keys if key not in own]
             self._memory.speech.call(way, keys, now_ms)
 
     def say(self, situation: Situation, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
-        """What people said, signed, as far as the log does not have it."""
+        """Return signed submissions for the responses that are not yet in the ledger."""
         return self._memory.speech.say(situation, signer, now_ms)
 
 

@@ -1,4 +1,4 @@
-"""Where the engine tells its teller how things stand: a socket file, one JSON object a line both ways."""
+"""The Unix socket on which the engine sends its status to the notifier, as JSON lines."""
 
 import asyncio
 from collections.abc import Callable
@@ -19,7 +19,7 @@ Hear = Callable[[Situation], Word]
 
 
 def serve_engine(path: Path, hear: Hear) -> AbstractAsyncContextManager[None]:
-    """Answer each situation that comes to the socket ``path`` with what ``hear`` says."""
+    """Serve the socket ``path``, replying to each engine status with the result of ``hear``."""
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
@@ -34,18 +34,18 @@ def serve_engine(path: Path, hear: Hear) -> AbstractAsyncContextManager[None]:
 
 
 class Caller:
-    """The engine's end of it."""
+    """The engine's client for the notifier's socket."""
 
     def __init__(self, path: Path) -> None:
-        """Call at the socket ``path``, as soon as somebody is there."""
+        """Use the socket ``path``. The connection is opened on first use."""
         self._path = path
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def tell(self, situation: Situation) -> Word:
-        """What the teller answers.
+        """Send ``situation`` to the notifier and return its reply.
 
         Raises:
-            OSError: nobody is there, or he does not answer.
+            OSError: The notifier is not running or does not reply.
         """
         try:
             if self._streams is None:
@@ -62,7 +62,7 @@ class Caller:
             raise
 
     def close(self) -> None:
-        """Leave."""
+        """Close the connection."""
         if self._streams is not None:
             self._streams[1].close()
             self._streams = None

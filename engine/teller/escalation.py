@@ -1,4 +1,4 @@
-"""Whose turn it is to be paged: one after the other, until somebody answers (pure)."""
+"""Paging escalation: pages each step in order until someone acknowledges. No I/O."""
 
 from collections.abc import Callable, Collection, Sequence
 
@@ -8,34 +8,37 @@ from engine.teller.message import Message
 from engine.teller.settings import Step
 
 STUCK_MS = 30_000
-"""A way that has not taken a page by then is passed over, and the next one is used."""
+"""If a channel has not delivered a page within this time, the next step is paged."""
 MOST_ROUNDS = 6
-"""So often everybody is called in vain at the usual pace; then …"""
+"""Number of unacknowledged paging rounds at the normal pace, after which paging slows down."""
 SLOWLY_MS = 3_600_000
-"""… so long passes between two rounds, for as long as it is open."""
+"""Time between paging rounds after ``MOST_ROUNDS``, for as long as the incident is open."""
 
 
 class Call(msgspec.Struct, omit_defaults=True):
-    """How far the calling for one message has come."""
+    """The progress of the paging escalation for one notification."""
 
     since_ms: int
-    """When it was his turn."""
+    """Start time of the current step."""
     step: int = 0
-    """The last who was called."""
+    """Index of the step that was paged last."""
     passed: list[int] = []
-    """Steps whose way took nothing: they are not called, and hear of what they have heard of before."""
+    """Steps skipped because their channel failed.
+
+    They are not paged, but still get updates to earlier notifications.
+    """
     round: int = 0
     answered: bool = False
-    """Whether somebody looked after it."""
+    """Whether someone has acknowledged the page."""
     off: list[int] = []
-    """Steps that were not on duty when it would have been their turn."""
+    """Steps that were off duty when their turn came."""
     vain: int = 0
-    """Rounds since anybody looked after it."""
+    """Number of paging rounds since the last acknowledgement."""
     lapses: int = 0
-    """How often somebody looked after it, and it needed people again all the same."""
+    """How often paging had to restart after an acknowledgement."""
 
     def turn(self, step: int, on_duty: Collection[int], now_ms: int) -> bool:
-        """Have it be the turn of the first who is on duty from ``step`` on; False where nobody is."""
+        """Advance to the first on-duty step at or after ``step``. Return False if there is none."""
         due = min((it for it in on_duty if it >= step), default=None)
         if due is None:
             return False
@@ -45,12 +48,12 @@ class Call(msgspec.Struct, omit_defaults=True):
 
 
 class Calls(msgspec.Struct, omit_defaults=True):
-    """All calling that goes on; it survives the teller."""
+    """All paging escalations in progress. They persist across notifier restarts."""
 
     by_message: dict[str, Call] = {}
 
     def forget(self, names: Collection[str]) -> None:
-        """Keep nothing but the calling for the messages ``names``."""
+        """Drop the escalations of all notifications except those in ``names``."""
         self.by_message = {name: it for name, it in self.by_message.items() if name in names}
 
     def step(
@@ -61,14 +64,14 @@ class Calls(msgspec.Struct, omit_defaults=True):
         now_ms: int,
         on_duty: Collection[int] | None = None,
     ) -> None:
-        """Go on to the next one if it is time.
+        """Advance the escalation of ``message`` to the next step if that is due.
 
         Args:
-            message: what somebody is to be called for.
-            steps: who is called, one after the other.
-            has: whether the one at a step has got the message.
-            now_ms: Unix milliseconds.
-            on_duty: which of ``steps`` may be called now; all without it.
+            message: The notification to page for.
+            steps: The paging steps, in order.
+            has: Function that checks whether a step's channel has delivered the message.
+            now_ms: The current time in Unix milliseconds.
+            on_duty: The indexes of the steps that may be paged now. Defaults to all.
         """
         on_duty = range(len(steps)) if on_duty is None else on_duty
         if message.is_over:
@@ -76,9 +79,9 @@ class Calls(msgspec.Struct, omit_defaults=True):
             return
         call = self.by_message.get(message.name)
         if call is not None:
-            call.since_ms = min(call.since_ms, now_ms)  # The clock may have been put back.
+            call.since_ms = min(call.since_ms, now_ms)  # The clock may have been set back.
             if steps and call.step >= len(steps):
-                # The settings name fewer by now: whoever has it already is not told twice.
+                # The settings now have fewer steps. Restart without paging anyone twice.
                 call.passed = []
                 call.turn(0, on_duty, now_ms)
         if not message.is_open_page:
@@ -90,19 +93,23 @@ class Calls(msgspec.Struct, omit_defaults=True):
             call = self.by_message[message.name] = Call(now_ms, passed=[], off=[])
             call.turn(0, on_duty, now_ms)
         elif call.answered:
-            # He said that he looks after it, and nothing came of it in his time; or there is more now.
+            # The acknowledgement expired before the incident was resolved, or there is a new
+            # problem.
             call.lapses, call.vain = call.lapses + 1, 0
             _begin_again(call, on_duty, now_ms)
         elif steps:
             _go_on(call, steps, on_duty, now_ms, has_it=has(call.step))
 
     def is_called(self, message: Message, step: int) -> bool:
-        """Whether whoever stands at ``step`` is to be paged."""
+        """Check whether the recipient at ``step`` should be paged for ``message``."""
         call = self.by_message.get(message.name)
         return call is not None and step <= call.step and step not in (*call.passed, *call.off)
 
     def round(self, message: Message, *, is_listed: bool = True) -> int:
-        """How often it was begun anew; for who is not on the list, only after somebody had answered."""
+        """Return how often paging has restarted for ``message``.
+
+        For a channel that is not a paging step, count only the restarts after an acknowledgement.
+        """
         call = self.by_message.get(message.name)
         if call is None:
             return 0
@@ -110,7 +117,7 @@ class Calls(msgspec.Struct, omit_defaults=True):
 
     @property
     def passed_over(self) -> set[int]:
-        """The steps whose way took nothing."""
+        """The steps that were skipped because their channel failed to deliver."""
         return {step for call in self.by_message.values() for step in call.passed}
 
 
@@ -119,7 +126,7 @@ def _go_on(
 ) -> None:
     waited_ms = now_ms - call.since_ms
     if has_it:
-        # Where another tool escalates, it knows better whose turn it is.
+        # PagerDuty has its own escalation policy, so do not advance past it.
         if steps[call.step].by == "pagerduty" or waited_ms < 1_000 * steps[call.step].wait_s:
             return
         if call.turn(call.step + 1, on_duty, now_ms):
@@ -132,7 +139,7 @@ def _go_on(
         if call.turn(call.step + 1, on_duty, now_ms):
             call.passed.append(before)
         else:
-            # Nobody else is left: whoever gets it first.
+            # No step is left, so retry all of them until one delivers.
             call.passed, call.since_ms = [], now_ms
 
 

@@ -1,4 +1,4 @@
-"""A letter for programs: what webhooks and commands get (pure)."""
+"""The JSON payload that webhooks and custom commands receive for a notification. No I/O."""
 
 from datetime import UTC, datetime
 
@@ -8,7 +8,7 @@ from engine.teller.way import Letter
 
 
 def body_of(letter: Letter, now_ms: int) -> bytes:
-    """A letter for programs: typed values as JSON."""
+    """Encode a notification as the JSON payload for webhooks and custom commands."""
     message = letter.message
     data = {
         "id": letter.id,
@@ -33,5 +33,5 @@ def body_of(letter: Letter, now_ms: int) -> bytes:
 
 
 def iso(at_ms: int) -> str | None:
-    """A moment as programs read it; None for none."""
+    """Format Unix milliseconds as ISO 8601 in UTC, or return None for 0."""
     return datetime.fromtimestamp(at_ms / 1_000, UTC).isoformat() if at_ms else None

@@ -1,4 +1,7 @@
-"""``HandOver`` of the releases, for programs of others: the teller's senders of ``[handover]``, one call at a time."""
+"""The ``HandOver`` class of earlier releases, kept for third-party code.
+
+It drives the notifier's ``[handover]`` channels one call at a time.
+"""
 
 import weakref
 from collections.abc import Sequence
@@ -17,7 +20,7 @@ __all__ = ["HandOver"]
 
 
 class Named(Protocol):
-    """Whose alarms they are: a genesis says so."""
+    """The name and id of the cluster that the alarms belong to, as provided by a genesis."""
 
     @property
     def name(self) -> str: ...
@@ -26,7 +29,7 @@ class Named(Protocol):
 
 
 class _Given:
-    """The time that the caller gave last."""
+    """Clock that returns the time that the caller last supplied."""
 
     now_ms = 0
 
@@ -38,22 +41,22 @@ class _Given:
 
 
 class HandOver:
-    """Tells each alarm once."""
+    """Sender that delivers each alarm once to the ``[handover]`` channels."""
 
     def __init__(self, ways: Handover, path: Path, genesis: Named) -> None:
-        """Go on with the record at ``path``, in a journal beside it."""
+        """Resume from the delivery record at ``path``, and keep a journal next to it."""
         self._genesis, self._before, self._clock = genesis, told_before(path), _Given()
         self._journal = Journal(path.with_name(f"{path.name}.sqlite"))
         weakref.finalize(self, self._journal.close)
         named = handover_ways(ways, self._clock).items()
         self._senders = [Sender(name, way, self._journal, self._clock) for name, way in named]
         self.notices: tuple[str, ...] = ()
-        """What came of the newest alarm."""
+        """The delivery status of the newest alarm, as text."""
         self.is_stuck = False
-        """Whether an alarm waits to be taken."""
+        """Whether an alarm is still waiting for delivery."""
 
     async def tell(self, alarms: Sequence[Alarm], now_ms: int) -> None:
-        """Try what was not taken yet, where its pause is over."""
+        """Send the undelivered alarms whose retry delay has passed."""
         self._clock.now_ms = now_ms
         fleet, cluster = self._genesis.name, self._genesis.cluster.hex()
         new = [message_of(it, fleet, cluster) for it in alarms if it.id not in self._before]

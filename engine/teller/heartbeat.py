@@ -1,4 +1,4 @@
-"""A sign of life for a dead man's switch elsewhere: who does not hear it pages people without us."""
+"""Heartbeats for an external dead man's switch, which pages people if they stop."""
 
 import asyncio
 from collections.abc import Callable
@@ -17,24 +17,27 @@ log = structlog.get_logger()
 
 
 class Heartbeat:
-    """Calls one address while all is well."""
+    """Sender of periodic heartbeat requests while the swarm is healthy."""
 
     def __init__(self, secrets: Secrets, session: aiohttp.ClientSession) -> None:
-        """Call the secret ``heartbeat-url``."""
+        """Send heartbeats to the URL in the secret ``heartbeat-url``."""
         self._secrets = secrets
         self._session = session
         self.why = ""
-        """Why the newest sign was not heard."""
+        """The reason why the last heartbeat failed, or empty if it succeeded."""
 
     async def run(self, is_well: Callable[[], bool]) -> None:
-        """Call each minute in which ``is_well()``, until cancelled."""
+        """Send a heartbeat every minute while ``is_well()`` is true, until cancelled."""
         while True:
             if is_well():
                 await self.beat()
             await asyncio.sleep(EVERY_S)
 
     async def beat(self) -> None:
-        """Call once; a failure is what the other side is there for."""
+        """Send one heartbeat.
+
+        A failure is only logged, since the dead man's switch will detect it.
+        """
         try:
             url = self._secrets.need("heartbeat-url")
             answer = await ask(self._session, "GET", url, status_only=True)

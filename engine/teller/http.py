@@ -1,4 +1,4 @@
-"""One question by HTTP to a service that takes letters; no address gets into an error."""
+"""HTTP requests to notification services. Error messages never include the URL."""
 
 import asyncio
 import errno
@@ -16,19 +16,19 @@ from engine.whole_answer import up_to
 
 WITHIN_S = 15.0
 MAX_ANSWER_BYTES = 8 << 20
-"""Slack's list of a thousand channels has one or two million bytes."""
+"""Maximum size of a response. Slack's list of 1,000 channels takes 1 to 2 MB."""
 
 
 class Answer(NamedTuple):
-    """What the other side said."""
+    """An HTTP response from a notification service."""
 
     status: int
     body: bytes
     again_s: float
-    """When it wants to be asked again; 0 where it does not say."""
+    """The ``Retry-After`` delay in seconds, or 0 if the response has none."""
 
     def json(self) -> dict[str, object]:
-        """The body as a JSON object; empty where it is none."""
+        """Return the body as a JSON object, or an empty dict if it is not one."""
         try:
             return msgspec.json.decode(self.body, type=dict[str, object])
         except msgspec.DecodeError:
@@ -36,7 +36,7 @@ class Answer(NamedTuple):
 
 
 def proxy_of(url: str) -> str | None:
-    """The proxy that the environment names for ``url``; none for what is on this machine."""
+    """Return the environment's HTTPS proxy for ``url``, or None for plain HTTP or a bypassed host."""
     parts = urlsplit(url)
     host = parts.hostname or ""
     if parts.scheme not in ("https", "wss") or urllib.request.proxy_bypass(host):
@@ -56,13 +56,13 @@ async def ask(
     status_only: bool = False,
     as_written: bool = False,
 ) -> Answer:
-    """What ``url`` answers; a redirect is an answer, and is not followed.
+    """Send one HTTP request and return the response, without following redirects.
 
-    With ``status_only`` the body is left unread, however long it is. With ``as_written`` the address is
-    not normalised: ``%2F`` stays that.
+    With ``status_only`` the body is not read, whatever its size. With ``as_written`` the URL is not
+    normalized, so ``%2F`` is preserved.
 
     Raises:
-        NotTaken: nobody answered, or without end.
+        NotTaken: The request failed or timed out, or the response is too large.
     """
     try:
         async with (
@@ -85,7 +85,7 @@ async def ask(
                 response.status, data, seconds_in(response.headers.get("Retry-After", ""))
             )
     except aiohttp.ClientConnectorError as error:
-        # The library's own words hold the whole address, which may be a secret.
+        # The library's error message contains the full URL, which may be a secret.
         why = errno.errorcode.get(error.os_error.errno or 0, type(error).__name__)
         raise NotTaken(f"it cannot be reached ({why})") from None
     except TimeoutError:
@@ -95,5 +95,5 @@ async def ask(
 
 
 def seconds_in(text: str) -> float:
-    """What ``Retry-After`` asks for; 0 where it names no number, ten minutes at most."""
+    """Parse ``Retry-After`` as seconds, capped at ten minutes. Return 0 if it is not a number."""
     return min(float(text), 600.0) if text.isascii() and text.isdigit() else 0.0

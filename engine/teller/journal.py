@@ -1,6 +1,6 @@
-"""The teller's journal: each letter's intent on disk before it is sent, its receipt after it.
+"""The notifier's delivery journal: an intent is stored before each send and a receipt after it.
 
-SQLite with synchronous=FULL: what a call returned has survived a SIGKILL at any later moment.
+SQLite runs with synchronous=FULL, so a completed write survives a SIGKILL at any later time.
 """
 
 import sqlite3
@@ -16,23 +16,23 @@ from engine.teller.letters import Act, Told
 from engine.teller.situation import Stage
 
 MAX_SLOTS = 2_000
-"""Messages remembered; an older one that nobody has before his eyes is forgotten."""
+"""Maximum number of stored deliveries. Beyond that, the oldest resolved ones are deleted."""
 MOST_SHEETS = 1_000
-"""Messages whose page still opens; each has up to 20 kB."""
+"""Maximum number of stored incident web pages. Each takes up to 20 kB."""
 
 log = structlog.get_logger()
 
 
 class Intent(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A letter that is about to be sent, or was sent without a receipt."""
+    """A delivery that is about to be sent, or that was sent without a receipt."""
 
     act: Act
     number: int
     digest: str
-    """Of the message that it was about."""
+    """The digest of the message being delivered."""
     may_have_arrived: bool = True
     due_ms: int = 0
-    """When it was tried first."""
+    """Time of the first delivery attempt."""
 
 
 _SCHEMA = """
@@ -45,13 +45,13 @@ CREATE TABLE IF NOT EXISTS state (id INTEGER PRIMARY KEY CHECK (id = 1), state B
 
 
 class Journal:
-    """What each way was told, what is under way, and what the teller itself has to remember."""
+    """SQLite store of completed and pending deliveries, incident web pages and the notifier's state."""
 
     def __init__(self, path: Path) -> None:
-        """Open the journal at ``path``, making it if it is new.
+        """Open the journal at ``path``, creating it if necessary.
 
         Raises:
-            Malformed: the file is no journal.
+            Malformed: The file is not a valid journal.
         """
         try:
             self._db = sqlite3.connect(path, isolation_level=None)
@@ -69,7 +69,7 @@ class Journal:
             ) from None
         self._state = b""
         self._unwritten: dict[tuple[str, ...], tuple[str, tuple[object, ...]]] = {}
-        """By row, the newest statement that is not on the disk yet."""
+        """The latest SQL statement for each row that has not yet been written to disk."""
 
     def _read(self) -> Iterator[tuple[str, str, Told | None, Intent | None]]:
         for way, slot, told, intent in self._db.execute(
@@ -83,26 +83,29 @@ class Journal:
             )
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database."""
         self._db.close()
 
-    # --- letters --------------------------------------------------------------------------------
+    # --- deliveries -------------------------------------------------------------------------------
 
     def letter(self, way: str, slot: str) -> tuple[Told | None, Intent | None]:
-        """What stands there, and what is under way."""
+        """Return the last completed delivery and the pending one for a channel and slot."""
         return self._letters.get((way, slot), (None, None))
 
     def intend(self, way: str, slot: str, intent: Intent) -> None:
-        """Record, before anything leaves, what is about to be sent; or what came of trying."""
+        """Record a pending delivery before it is sent, or update it after a failed attempt."""
         told, _ = self.letter(way, slot)
         self._put(way, slot, told, intent)
 
     def receive(self, way: str, slot: str, told: Told) -> None:
-        """Record that a letter was taken."""
+        """Record that a notification was delivered."""
         self._put(way, slot, told, None)
 
     def let_go(self, way: str, but: Collection[str]) -> None:
-        """Record, for a way that hears of no end, that all is over ``but`` these: it may be forgotten in time."""
+        """Mark all of a channel's slots except ``but`` as resolved, so that they can be deleted later.
+
+        This is for channels that are never sent a resolution.
+        """
         for (its, slot), (told, intent) in list(self._letters.items()):
             if its == way and slot not in but and (intent or (told and told.stands)):
                 self._put(way, slot, told and msgspec.structs.replace(told, stage=Stage.OVER), None)
@@ -130,7 +133,7 @@ class Journal:
             del self._letters[key]
 
     def standing(self) -> set[str]:
-        """The slots that somebody still takes for open, or may."""
+        """Return the slots that some channel shows, or may show, as open."""
         return {
             slot
             for (_, slot), (told, intent) in self._letters.items()
@@ -139,7 +142,7 @@ class Journal:
         }
 
     def who_has(self, slot: str) -> list[str]:
-        """The ways that have a message before people's eyes."""
+        """Return the channels that show the notification ``slot`` as open."""
         return [
             way
             for (way, its), (told, _) in self._letters.items()
@@ -147,7 +150,7 @@ class Journal:
         ]
 
     def standing_at(self, way: str) -> dict[str, dict[str, str]]:
-        """The messages that one way has before people's eyes, each with what the other side calls it."""
+        """Return the receipt of each notification that the channel ``way`` shows as open."""
         return {
             slot: told.receipt
             for (its, slot), (told, _) in self._letters.items()
@@ -155,14 +158,17 @@ class Journal:
         }
 
     def newest_receipt(self, way: str) -> dict[str, str]:
-        """What the other side called the newest message of ``way``."""
+        """Return the channel's receipt for its newest message, such as the message id."""
         receipts = [
             told.receipt for (its, _), (told, _) in self._letters.items() if its == way and told
         ]
         return next((it for it in reversed(receipts) if it), {})
 
     def standing_below(self, way: str, place: str) -> str:
-        """The message that ``way`` calls ``place``, or below which that stands; empty where none of ours is there."""
+        """Return the notification whose message or thread reply has the channel's id ``place``.
+
+        Return an empty string if the notifier did not send that message.
+        """
         return next(
             (
                 slot.partition("/")[0]
@@ -172,30 +178,30 @@ class Journal:
             "",
         )
 
-    # --- what the teller remembers --------------------------------------------------------------
+    # --- notifier state ---------------------------------------------------------------------------
 
     @property
     def state(self) -> bytes:
-        """What was kept last; empty before."""
+        """The notifier's last saved state, or empty bytes if there is none."""
         found = self._db.execute("SELECT state FROM state").fetchone()
         return b"" if found is None else bytes(found[0])
 
     def keep(self, state: bytes) -> None:
-        """Keep ``state``; nothing is written when it is as before. Also repeats failed writes."""
+        """Save ``state`` if it has changed, and retry any failed writes."""
         self._flush()
         if state != self._state:
             self._write(("state",), "INSERT OR REPLACE INTO state VALUES (1, ?)", (state,))
             self._state = state
 
-    # --- pages ----------------------------------------------------------------------------------
+    # --- incident web pages -----------------------------------------------------------------------
 
     def sheet(self, name: str) -> bytes:
-        """The page of the message ``name`` as it was kept last; empty where there is none."""
+        """Return the stored web page data of the notification ``name``, or empty bytes."""
         found = self._db.execute("SELECT sheet FROM sheets WHERE name = ?", (name,)).fetchone()
         return b"" if found is None else bytes(found[0])
 
     def keep_sheet(self, name: str, sheet: bytes) -> None:
-        """Keep it, and forget those that began longest ago."""
+        """Store a notification's web page data, and delete the oldest pages beyond the limit."""
         self._write(
             ("sheet", name),
             "INSERT INTO sheets VALUES (?, ?) ON CONFLICT DO UPDATE SET sheet = excluded.sheet",
@@ -209,7 +215,8 @@ class Journal:
 
     def _write(self, row: tuple[str, ...], statement: str, values: tuple[object, ...]) -> None:
         self._unwritten[row] = (statement, values)
-        # A full disk is what people may just have to be told of: once too often is better than never.
+        # Keep notifying if the write fails, since a full disk may be the incident. A duplicate is
+        # better than no notification.
         if why := self._flush():
             log.warning("journal_not_written", why=why)
             if len(self._unwritten) > MAX_SLOTS + MOST_SHEETS:

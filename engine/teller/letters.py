@@ -1,4 +1,4 @@
-"""What one way has to send next, so that what stands there is what should stand (pure)."""
+"""Rules for what a channel must send next to bring a notification up to date. No I/O."""
 
 from enum import Enum, StrEnum, auto
 
@@ -9,81 +9,84 @@ from engine.teller.message import Message
 from engine.teller.situation import Stage
 
 GROWS_EVERY_MS = 60_000
-"""Shortest time between two notifications about the new incidents of a storm."""
+"""Minimum time between two notifications about new incidents during an alert storm."""
 
 
 class Habit(Enum):
-    """How a way tells."""
+    """How a channel presents a notification and its updates."""
 
     IN_PLACE = auto()
-    """One message, which is changed where it stands."""
+    """A single message that is edited in place."""
     ALERT = auto()
-    """An alert that is raised, acknowledged and resolved under its name."""
+    """An alert that is triggered, acknowledged and resolved under one key."""
     POST = auto()
-    """A new piece of mail, or the like, each time: only for what is worth the noise."""
+    """A new message, such as an email, for each update. Only important updates are sent."""
     ONCE = auto()
-    """One letter for each alarm, and no word of what becomes of it."""
+    """One message per alarm, with no updates and no resolution."""
 
 
 class Act(StrEnum):
-    """What a letter does."""
+    """The type of a delivery, such as opening, updating or closing a notification."""
 
     OPEN = "open"
     CHANGE = "change"
     ACKNOWLEDGE = "acknowledge"
     CLOSE = "close"
     AGAIN = "again"
-    """Raise an alert anew that somebody has acknowledged: it would make no sound any more."""
+    """Trigger an acknowledged alert again, because a mere update would not page anyone."""
     REPLY = "reply"
-    """A line below a message that is changed in place: changes there make no sound."""
+    """Post a thread reply, because editing a message in place does not alert anyone."""
 
 
 class Told(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What stands somewhere, as far as it was taken."""
+    """The state of a notification as it was last delivered to a channel."""
 
     stage: Stage
     digest: str = ""
     size: int = 0
-    """How many incidents were open in it."""
+    """Number of open incidents in the delivered message."""
     acknowledged: str = ""
     at_ms: int = 0
     number: int = 0
-    """Of the newest letter about it."""
+    """Sequence number of the last delivery for this notification."""
     round: int = 0
-    """How often everybody had been called when it was sent."""
+    """The paging round at the time of the delivery."""
     receipt: dict[str, str] = {}
-    """What the other side calls it."""
+    """The channel's identifiers for the message."""
     asked: int = 0
-    """How often something in it had begun to wait for somebody's word."""
+    """The message's number of approval requests at the time of the delivery."""
     revision: int = 0
     """The revision of the message that was sent."""
 
     @property
     def stands(self) -> bool:
-        """Whether somebody there takes it for open."""
+        """Whether the channel still shows the notification as open."""
         return self.stage is not Stage.OVER
 
 
 class Listener(msgspec.Struct, frozen=True):
-    """What is asked of a way."""
+    """The options that determine which deliveries a channel gets for one notification."""
 
     habit: Habit
     hears_all: bool = False
-    """Whether it is told of what the swarm mends alone, too."""
+    """Whether the channel also receives incidents that the swarm fixes without people."""
     is_called: bool = True
-    """Whether it is its turn to be paged; what it was told already it is told the end of in any case."""
+    """Whether it is this channel's turn to page.
+
+    Resolutions of delivered notifications are sent regardless.
+    """
     round: int = 0
-    """How often the calling was begun anew: each time they are told anew."""
+    """The current paging round. Each new round notifies the channel again."""
     is_quiet: bool = False
-    """Whether what is mended shall wait for the morning."""
+    """Whether quiet hours are in effect, which postpones notifications about resolved incidents."""
 
 
 def next_act(
     message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool = False
 ) -> Act | None:
-    """What to send now about ``message``; None for nothing.
+    """Return the delivery action that is due for ``message``, or None.
 
-    ``unsure`` says that an earlier letter may have arrived, and that nobody knows.
+    ``unsure`` means that it is unknown whether an earlier delivery arrived.
     """
     if listener.habit is Habit.ONCE:
         return Act.OPEN if told is None else None
@@ -98,7 +101,7 @@ def _aloud(
     stands = told is not None and told.stands
     if not message.is_over and not stands:
         if unsure and message.acknowledged and listener.habit is Habit.ALERT:
-            return Act.ACKNOWLEDGE  # If it did arrive, it goes on waking people.
+            return Act.ACKNOWLEDGE  # If the alert did arrive, it would keep paging people.
         wanted = listener.hears_all or (listener.is_called and message.is_open_page)
         return Act.OPEN if wanted else None
     if message.is_over and not stands and not unsure:
@@ -154,7 +157,7 @@ def _is_worth_more(message: Message, told: Told, listener: Listener, now_ms: int
 
 
 def _is_news(message: Message, told: Told) -> bool:
-    """Whether people are needed more than before, or for something else."""
+    """Check whether the message has become more urgent or has a new approval request."""
     return message.stage.rank > told.stage.rank or (
         message.stage.is_urgent and message.asked > told.asked
     )
@@ -185,7 +188,7 @@ def reply_due(
 def told_by(
     message: Message, listener: Listener, number: int, now_ms: int, receipt: dict[str, str]
 ) -> Told:
-    """What stands after a letter about ``message`` was taken."""
+    """Return the channel's state after ``message`` has been delivered."""
     return Told(
         message.stage,
         message.digest,

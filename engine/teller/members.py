@@ -1,4 +1,4 @@
-"""The ways that the settings ask for, ready to send."""
+"""Construction of the notification channels that the settings configure."""
 
 from collections.abc import Callable, Iterator
 from datetime import tzinfo
@@ -26,15 +26,15 @@ from engine.teller.ways.telegram import Telegram
 from engine.teller.ways.webhook import Webhook
 
 SLACK_GAP_S = 1.2
-"""Between two letters to one channel: Slack takes about one a second, …"""
+"""Minimum time between two Slack messages. Slack accepts about one per second per channel."""
 TELEGRAM_GAP_S = 3.0
-"""… Telegram twenty a minute in a group, …"""
+"""Minimum time between two Telegram messages. Telegram accepts 20 per minute in a group."""
 DISCORD_GAP_S = 1.2
-"""… and Discord five in five seconds."""
+"""Minimum time between two Discord messages. Discord accepts five in five seconds."""
 
 
 class Crew(NamedTuple):
-    """One way: how the dispatcher knows it, and who sends."""
+    """A notification channel with its routing properties and minimum time between messages."""
 
     member: Member
     way: Way
@@ -42,7 +42,7 @@ class Crew(NamedTuple):
 
 
 def zone_of(tell: Tell) -> tzinfo | None:
-    """The time zone in which people read times; None for the machine's own."""
+    """Return the time zone for times in notifications, or None for local time."""
     return ZoneInfo(tell.zone) if tell.zone else None
 
 
@@ -54,7 +54,7 @@ def crew_of(
     receipt_of: Callable[[str], dict[str, str]] = lambda _: {},
     handover: Handover | None = None,
 ) -> Iterator[Crew]:
-    """Everybody who sends; ``receipt_of(way)`` is the newest receipt that a way has got."""
+    """Yield every configured channel. ``receipt_of`` returns a channel's newest receipt."""
     zone, steps = zone_of(tell), tell.steps
     turns = {
         way: tuple(n for n, it in enumerate(steps) if it.by == way)
@@ -62,7 +62,7 @@ def crew_of(
     }
     if tell.slack:
         newest = receipt_of("slack")
-        # The settings may name another channel by now.
+        # The settings may now name a different Slack channel.
         known = newest.get("named", tell.slack) == tell.slack
         channel_id = newest.get("channel", "") if known else ""
         slack = Slack(tell, secrets, session, zone, channel_id)
@@ -85,7 +85,7 @@ def crew_of(
     called = {step.by for step in steps}
     for by in PAGING:
         if tell.has(by) and by not in called:
-            # Set up and not in the list of those to be woken: a copy of every page.
+            # A configured channel that is not a paging step gets a copy of every page.
             yield _crew(by, Step(by), (), tell, secrets, session, clock)
     for number, step in enumerate(steps):
         if step.by in PAGING:

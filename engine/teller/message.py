@@ -1,4 +1,4 @@
-"""One message as it should stand now, whatever way it takes (pure)."""
+"""The channel-independent content of a notification. No I/O."""
 
 import unicodedata
 from datetime import datetime, tzinfo
@@ -11,45 +11,45 @@ from engine.telemetry.shortening import in_the_middle
 from engine.teller.situation import TRACE, Alarm, Fact, Stage
 
 MOST_WORDS = 300
-"""Characters of one piece of text that is not our own."""
+"""Maximum length of one piece of external text."""
 MAX_TRACE_LINE = 160
 
 
 class Message(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What somebody shall read now of one incident, or of several that came together."""
+    """The current content of a notification about one incident or a group of incidents."""
 
     name: str
-    """The same for as long as it lives, and never used again."""
+    """The notification's id. It never changes and is never reused."""
     fleet: str
     stage: Stage
     title: str
     facts: tuple[Fact, ...] = ()
     keys: tuple[str, ...] = ()
-    """The incidents and alarms in it that are open."""
+    """The keys of the open incidents and alarms in the notification."""
     since_ms: int = 0
     ended_ms: int = 0
-    """Unix milliseconds; 0 while it is open."""
+    """The resolution time in Unix milliseconds, or 0 while the notification is open."""
     settled: bool = False
-    """Whether it has been over for so long that it may be said aloud."""
+    """Whether the resolution has lasted long enough to be sent on channels that alert people."""
     acknowledged: str = ""
-    """Who looks after it."""
+    """The people who acknowledged the notification."""
     is_test: bool = False
     asked: int = 0
-    """How often something in it has begun to wait for somebody's word."""
+    """Number of new approval requests since the notification was opened."""
     do: str = ""
-    """What its reader has to do first, or what is left to do when it is over."""
+    """The recipient's next step, or the remaining follow-up after the resolution."""
     url: str = ""
-    """Of its page; empty where none can be opened from elsewhere."""
+    """The URL of the incident's web page, or empty if no page is reachable from other machines."""
     well_since_ms: int = 0
-    """Since when users are served again, though it is open; 0 while they are not."""
+    """Time since which user requests succeed again while the incident is still open, otherwise 0."""
     waits_until_ms: int = 0
-    """How long its plan waits for somebody's word; 0 where none does."""
+    """The deadline for approving the plan, or 0 if no plan is waiting."""
     alarm: Alarm | None = None
-    """All that it says to a way that is told once, …"""
+    """The alarm to send, for channels that receive each alarm only once."""
     cluster: str = ""
-    """… and whose alarm that is."""
+    """The id of the cluster that raised ``alarm``."""
     revision: int = 0
-    """Rises with each new incident or new cause in the message, but not with a repeat."""
+    """Counter that increases with each new incident or new cause, but not with a repeat."""
     is_storm: bool = False
     """Whether the message covers so many incidents that its updates are rate-limited."""
     ongoing: str = ""
@@ -57,32 +57,35 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def is_over(self) -> bool:
-        """Whether nothing in it is open."""
+        """Whether all incidents in the notification are resolved."""
         return self.stage is Stage.OVER
 
     @property
     def is_open_page(self) -> bool:
-        """Whether somebody is to be woken for it now."""
+        """Whether the notification is urgent and unacknowledged, so someone should be paged."""
         return self.stage.is_urgent and not self.acknowledged
 
     @property
     def digest(self) -> str:
-        """Another one for everything that reads otherwise."""
+        """A hash of the content, which changes whenever the text does."""
         lasting = msgspec.structs.replace(self, settled=False, ongoing="")
         return digest_of("message", encode(lasting)).hex()[:16]
 
     def subject(self) -> str:
-        """What it is about, however it stands: ``[shop] Payments crashed``."""
+        """Return the subject line without the status, such as ``[shop] Payments crashed``."""
         mark = "TEST, ignore this: " if self.is_test else ""
         return plain(f"{mark}[{self.fleet}] {self.title}")
 
     def headline(self) -> str:
-        """One line that says all: ``[shop] Payments crashed. Restart it.``."""
+        """Return the subject and status in one line, such as ``[shop] Payments crashed.
+
+        Restart it.``.
+        """
         return plain(f"{self.subject().rstrip('.')}. {self.status.rstrip('.')}.")
 
     @property
     def status(self) -> str:
-        """What to do now, or how it stands."""
+        """The recipient's next step, or else the incident's current status."""
         if self.acknowledged and not self.is_over:
             return f"{self.acknowledged} looks after it"
         if self.is_over and self.do:
@@ -104,13 +107,13 @@ _STATUS = {
 
 
 def message_of(alarm: Alarm, fleet: str, cluster: str) -> Message:
-    """``alarm`` for a way that is told once."""
+    """Convert ``alarm`` to a message for channels that receive each alarm only once."""
     name = f"{cluster[:12]} {alarm.id}"
     return Message(name, fleet, Stage.PEOPLE, alarm.why, alarm=alarm, cluster=cluster)
 
 
 def plain(text: str, most: int = MOST_WORDS) -> str:
-    """``text`` as one line without anything that does not show, at most so long."""
+    """Return ``text`` as one line without invisible characters, at most ``most`` characters long."""
     seen = "".join(" " if unicodedata.category(it)[0] in "CZ" else it for it in text)
     return in_the_middle(" ".join(seen.split()), most)
 
@@ -118,7 +121,7 @@ def plain(text: str, most: int = MOST_WORDS) -> str:
 def text_lines(fact: Fact, most: int = MOST_WORDS) -> list[str]:
     """Return the printable lines of ``fact``, each of at most ``most`` characters.
 
-    Only a stack trace has more than one.
+    Only a stack trace has more than one line.
     """
     if fact.label != TRACE:
         return [plain(fact.words, most)]
@@ -126,23 +129,23 @@ def text_lines(fact: Fact, most: int = MOST_WORDS) -> list[str]:
 
 
 def as_text(fact: Fact) -> str:
-    """Return ``fact`` for a plain-text message. A stack trace is indented below its label."""
+    """Format ``fact`` for a plain-text message. A stack trace is indented below its label."""
     if fact.label != TRACE:
         return f"{fact.label}: {fact.words}"
     return "\n    ".join([f"{fact.label}:", *text_lines(fact)])
 
 
 def clock(at_ms: int, zone: tzinfo | None) -> str:
-    """The time of day with its zone: ``02:14 CET``."""
+    """Format a time of day with its time zone, such as ``02:14 CET``."""
     return f"{datetime.fromtimestamp(at_ms / 1_000, zone).astimezone(zone):%H:%M %Z}"
 
 
 def lines_of(message: Message, zone: tzinfo | None) -> list[Fact]:
-    """Everything below the headline, times included."""
+    """Return all the labeled lines shown below the headline, including the times."""
     began = [Fact("Since", clock(message.since_ms, zone))] if message.since_ms else []
     lasted = exactly(message.ended_ms - message.since_ms)
     ended = f"{clock(message.ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
-    # First: a long message is cut off at its end.
+    # Put the link first, because a long message is truncated at the end.
     page = [Fact("Its page", message.url)] if message.url else []
     asked = clock(message.waits_until_ms, zone) if message.waits_until_ms else ""
     return [
@@ -157,7 +160,7 @@ def lines_of(message: Message, zone: tzinfo | None) -> list[Fact]:
 
 
 def well_again(message: Message, zone: tzinfo | None) -> list[Fact]:
-    """Since when users are served again, and what is still awaited; nothing while they are not."""
+    """Return a line saying that users have recovered, if they have and the incident is still open."""
     if not message.well_since_ms or message.is_over:
         return []
     since = f"served again since {clock(message.well_since_ms, zone)}"
@@ -165,7 +168,7 @@ def well_again(message: Message, zone: tzinfo | None) -> list[Fact]:
 
 
 def span(seconds: int) -> str:
-    """``40 s``, ``12 min`` or ``3 h 5 min``."""
+    """Format a duration as ``40 s``, ``12 min`` or ``3 h 5 min``."""
     if seconds < 120:
         return f"{max(0, seconds)} s"
     minutes = seconds // 60

@@ -7,15 +7,18 @@ import msgspec
 from engine.teller.situation import Alarm, Failure, Stage, Trouble
 
 MAX_RETURNS = 3
-"""Notifications for one fault that alternates with others. After that the fault is flapping."""
+"""Maximum number of notifications for a fault that alternates with others.
+
+Beyond that it is flapping.
+"""
 MAX_CAUSES = 16
-"""Causes remembered per subject and per incident. The oldest is dropped."""
+"""Maximum number of causes remembered per subject and per incident. The oldest is dropped."""
 FORGET_FAILURE_MS = 600_000
 """A failure that has been absent for this long is new when it returns."""
 
 
 def fault_of(trouble: Trouble) -> str:
-    """Return the name that a fault has each time it occurs."""
+    """Return a name for an incident's fault that is the same each time the fault occurs."""
     return trouble.fault or trouble.title
 
 

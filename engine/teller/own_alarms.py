@@ -1,17 +1,20 @@
-"""Alarms that need nobody's vote: the swarm cannot act, cannot see, or has no room (pure)."""
+"""Alarms about the swarm's own health, raised without a vote. No I/O.
+
+They cover a lost quorum, missing telemetry, a silent engine or node, low disk space and ledger errors.
+"""
 
 from collections.abc import Iterable
 
 from engine.teller.situation import Alarm, Away, Situation
 
 DEAD_MAN_MS = 15_000
-"""So long without a quorum or without telemetry: then people must know."""
+"""An alarm is raised after this long without a quorum or without telemetry."""
 START_MS = 300_000
-"""The same for a swarm that has not been well since it was started."""
+"""An alarm is raised if the swarm has not become healthy this long after startup."""
 SILENT_MS = 10_000
-"""The engine speaks every two seconds."""
+"""The engine counts as silent after this long. It normally reports every two seconds."""
 DISK_MS = 600_000
-"""A disk that had room for so long is told of anew: one at the edge shall not page all night."""
+"""Free space must last this long before a new disk alarm is raised, so a disk near the threshold does not page all night."""
 
 MOST_NAMED = 5
 NO_QUORUM = "fewer agents than a quorum are well"
@@ -20,16 +23,16 @@ NO_ENGINE = "the engine says nothing"
 
 
 class LowDisk:
-    """Raises one alarm for each time that the run's disk gets short of room."""
+    """Source of one alarm for each period of low disk space in the data directory."""
 
     def __init__(self, patience_ms: int = DISK_MS, alarm: Alarm | None = None) -> None:
-        """Begin with room, or with the ``alarm`` that was raised before."""
+        """Start without an alarm, or resume with a previously raised ``alarm``."""
         self._patience_ms = patience_ms
         self._alarm = alarm
         self._low_ms = 0
 
     def step(self, now_ms: int, trouble: str, remedy: str) -> Alarm | None:
-        """What to tell at ``now_ms`` (Unix) while there is ``trouble``; None while there is room."""
+        """Return the disk alarm at Unix time ``now_ms``, or None if ``trouble`` is empty."""
         if not trouble:
             if self._alarm is not None and now_ms - self._low_ms >= self._patience_ms:
                 self._alarm = None
@@ -41,16 +44,19 @@ class LowDisk:
 
 
 class DeadMan:
-    """Raises one alarm for each time that the swarm is not well for too long."""
+    """Source of one alarm for each period in which the swarm is unhealthy for too long."""
 
     def __init__(self, patience_ms: int = DEAD_MAN_MS) -> None:
-        """Begin before anything was ever well: a swarm that is starting is not lost."""
+        """Start disarmed until the swarm is first healthy, so that startup raises no alarm."""
         self._patience_ms = patience_ms
         self._well_ms: int | None = None
         self._told = False
 
     def step(self, now_ms: int, *, well: bool, why: str) -> Alarm | None:
-        """What to tell at ``now_ms``, which never goes back."""
+        """Return an alarm once the swarm has been unhealthy for too long.
+
+        ``now_ms`` is monotonic.
+        """
         if well:
             self._well_ms, self._told = now_ms, False
         if self._told or self._well_ms is None or now_ms - self._well_ms < self._patience_ms:
@@ -60,10 +66,10 @@ class DeadMan:
 
 
 class OwnAlarms:
-    """What stands of them now."""
+    """Tracker of all active alarms about the swarm's own health."""
 
     def __init__(self, standing: Iterable[Alarm] = ()) -> None:
-        """Go on with those that stood when the teller ended: no restart of it is good news."""
+        """Resume with the alarms that were active before, so a notifier restart resolves none."""
         by_kind = {alarm.kind: alarm for alarm in standing}
         self._dead_man, self._low_disk = DeadMan(), LowDisk(alarm=by_kind.get("disk"))
         self._dead = by_kind.get("dead-man")
@@ -71,17 +77,17 @@ class OwnAlarms:
         self._began_ms: int | None = None
 
     def step(self, situation: Situation, silent_ms: int, now_ms: int) -> tuple[Alarm, ...]:
-        """What people must know now.
+        """Update and return the active alarms.
 
         Args:
-            situation: the newest that the engine told.
-            silent_ms: how long ago that was.
-            now_ms: a clock that never goes back.
+            situation: The engine's latest status.
+            silent_ms: The age of that status.
+            now_ms: The current time on a monotonic clock.
         """
         silent = silent_ms >= SILENT_MS
         well = situation.ready and not situation.blind and not silent
         why = NO_ENGINE if silent else NO_TELEMETRY if situation.blind else NO_QUORUM
-        # All was well when the engine said so, and not ever since.
+        # The swarm is known to be healthy only as of the engine's last report.
         at_ms = now_ms - silent_ms if well else now_ms
         raised = self._dead_man.step(at_ms, well=well, why=why)
         if self._began_ms is None:
@@ -103,7 +109,10 @@ class OwnAlarms:
 
 
 def _silence_of(away: Away) -> Alarm:
-    """What people must know of a machine that is not heard; it stands as long as that lasts."""
+    """Return the alarm for a node that has stopped reporting.
+
+    It stays active until the node is back.
+    """
     named = ", ".join(away.services[:MOST_NAMED])
     more = len(away.services) - MOST_NAMED
     what = f"{named}{f' and {more} more' if more > 0 else ''}"

@@ -1,4 +1,4 @@
-"""The teller's process: it alone holds the tokens, and there is one a cluster."""
+"""The notifier's process. Each cluster has one, and only it holds the notification tokens."""
 
 import asyncio
 from collections import deque
@@ -44,33 +44,33 @@ from engine.teller.web.pages import Pages
 
 THINK_EVERY_S = 0.25
 LOOK_EVERY_S, MOST_ALONE_S = 1.0, 86_400.0
-"""Without an engine."""
+"""While the engine is down: how often to check for a new one, and how long to keep running."""
 BROKEN_S = 5.0
-"""After this, what broke beside the messages is begun anew."""
+"""Delay before a crashed auxiliary task is restarted."""
 MOST_EARLY = 64
-"""Answers that wait until it is known which messages stand."""
+"""Maximum number of responses buffered at startup until the current notifications are known."""
 
 log = structlog.get_logger()
 
 
 class _Ear(Protocol):
-    """Hears what people answer somewhere."""
+    """A task that receives people's acknowledgements and notes from one channel."""
 
     why: str
-    """Why nobody can be heard; empty when somebody can."""
+    """The reason why responses cannot be received, or empty if they can."""
 
     async def run(self) -> None:
-        """Listen until cancelled."""
+        """Receive responses until cancelled."""
         ...
 
 
 async def _beside(run: Callable[[], Awaitable[None]]) -> None:
-    """Keep running what the other messages can do without: a mistake of ours there shall not silence them."""
+    """Run an auxiliary task and restart it after errors, so that a bug in it cannot stop notifications."""
     while True:
         try:
             await run()
         except Exception as error:
-            # Its own words may hold a secret address.
+            # Log only the type, because the message may contain a secret URL.
             log.error("broken_beside", why=type(error).__name__)
         await asyncio.sleep(BROKEN_S)
 
@@ -84,27 +84,27 @@ def _has(secrets: Secrets, name: str) -> bool:
 
 
 def write_orders(paths: RunPaths, orders: Orders) -> None:
-    """Say what the teller of the run at ``paths`` is to do, from its next start on."""
+    """Save the notifier's configuration in the data directory for its next start."""
     leave_orders(paths.teller_orders, orders)
 
 
 def read_orders(paths: RunPaths) -> Orders:
-    """What the teller of the run at ``paths`` is to do.
+    """Read the notifier's configuration from the data directory.
 
     Raises:
-        Malformed: nobody has said so, or the file is wrong.
+        Malformed: The file is missing or invalid.
     """
     return orders_in(paths.teller_orders, Orders)
 
 
 async def run_teller(paths: RunPaths) -> None:
-    """Be the teller of the run at ``paths`` until cancelled.
+    """Run the notifier for the data directory ``paths`` until cancelled.
 
     Raises:
-        Malformed: another one is alive, or a file is wrong.
-        KeyFileError: the teller's key cannot be used.
+        Malformed: Another notifier is running, or a file is invalid.
+        KeyFileError: The notifier's key is unusable.
     """
-    # Two would tell everything twice.
+    # Allow only one notifier, because two would send everything twice.
     await move_in(paths.teller, "teller")
     orders = read_orders(paths)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
@@ -115,7 +115,7 @@ async def run_teller(paths: RunPaths) -> None:
 
 
 async def until_replaced(paths: RunPaths) -> None:
-    """Wait until whoever killed the engine has been told of: until the next one is there, a day at most."""
+    """Wait for a new engine to start, for at most a day, so the notifier can report the outage."""
     for _ in range(int(MOST_ALONE_S / LOOK_EVERY_S)):
         await asyncio.sleep(LOOK_EVERY_S)
         if holder_of(paths.engine) or not paths.teller.exists():
@@ -123,7 +123,7 @@ async def until_replaced(paths: RunPaths) -> None:
 
 
 class Teller:
-    """All of it at work: one dispatcher that decides, and a task for each way."""
+    """The running notifier: a dispatcher that decides what to send, and a task for each channel."""
 
     def __init__(
         self,
@@ -134,7 +134,7 @@ class Teller:
         session: aiohttp.ClientSession,
         clock: Clock,
     ) -> None:
-        """Go on with what ``journal`` remembers."""
+        """Set up the channels and resume from the state in ``journal``."""
         self._paths = paths
         self._signer = signer
         self._journal = journal
@@ -163,7 +163,7 @@ class Teller:
         self._heartbeat = Heartbeat(secrets, session) if tell.heartbeat else None
         self._questions: Questions | None = None
         self._ears: dict[str, _Ear] = {}
-        """Who hears what people answer, by where they do."""
+        """The response listener of each channel, by channel name."""
         self._with_warnings: list[TelegramAnswers | Discord] = []
         for one in crew:
             if isinstance(one.way, Slack) and _has(secrets, "slack-app-token"):
@@ -186,12 +186,12 @@ class Teller:
         try:
             return Dispatcher(self._tell, members, self._journal.state)
         except Malformed as error:
-            # What is open is told under the names that it has: by them each way knows it again.
+            # Notification names are deterministic, so the channels still recognize the open ones.
             log.warning("memory_not_used", why=str(error))
             return Dispatcher(self._tell, members)
 
     async def run(self) -> None:
-        """Listen to the engine, think and send, until cancelled."""
+        """Serve the engine's socket, dispatch and send notifications until cancelled."""
         async with serve_engine(self._paths.teller_socket, self.hear), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._think())
             if self.pages is not None:
@@ -205,17 +205,17 @@ class Teller:
             if self._heartbeat is not None:
                 tasks.create_task(_beside(partial(self._heartbeat.run, self._is_well)))
 
-    # --- the engine -----------------------------------------------------------------------------
+    # --- engine status ----------------------------------------------------------------------------
 
     def hear(self, situation: Situation) -> Word:
-        """Take how things stand, and answer what the engine has to pass on."""
+        """Store the engine's status, and reply with warnings and submissions for the ledger."""
         self._situation, self._heard_ms = situation, self._monotonic_ms()
         said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
         return Word(self.notices, said)
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """What every screen must say."""
+        """The notification status messages, such as delivery failures, that every screen must show."""
         zone, found = zone_of(self._tell), []
         for name, sender in self.senders.items():
             if sender.stuck_ms and name not in self._told_once:
@@ -240,7 +240,7 @@ class Teller:
         return (*found, *self._of_handover())
 
     def _of_handover(self) -> tuple[str, ...]:
-        """What came of the newest alarm that stands."""
+        """Return the ``[handover]`` delivery status of the newest active alarm."""
         senders, situation = [self.senders[it] for it in sorted(self._told_once)], self._situation
         alarms = (*situation.alarms, *self._dispatcher.alarms) if situation is not None else ()
         if situation is None or not senders or not alarms:
@@ -255,7 +255,7 @@ class Teller:
     def _monotonic_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
 
-    # --- thinking -------------------------------------------------------------------------------
+    # --- dispatching ------------------------------------------------------------------------------
 
     async def _think(self) -> None:
         while True:
@@ -263,7 +263,7 @@ class Teller:
             await asyncio.sleep(THINK_EVERY_S)
 
     def think(self) -> None:
-        """Decide what should stand now, keep why, and let each way know."""
+        """Compute the current notifications, save the state and update each channel's sender."""
         if self._situation is None:
             return
         now_ms, monotonic_ms = self._clock.unix_ms(), self._monotonic_ms()
@@ -278,7 +278,7 @@ class Teller:
         self._knows_messages = True
         early = [it for it in self._early if self._dispatcher.take(it, now_ms)]
         self._early.clear()
-        # Before anything leaves: whoever comes after us knows these messages by the same names.
+        # Save before sending, so that a restarted notifier uses the same notification names.
         self._journal.keep(self._dispatcher.state)
         if self.pages is not None:
             self.pages.step(self._dispatcher.messages, self._situation)
@@ -307,13 +307,13 @@ class Teller:
             self._dispatcher.called(way, message, self._situation, self._clock.unix_ms())
             if self.pages is not None:
                 self.pages.call(way, message, self._to[way])
-            # At once: nobody calls a second time only to have it said.
+            # Save immediately, because the page will not be sent again just to be recorded.
             self._journal.keep(self._dispatcher.state)
 
     def take(self, answer: Answer) -> None:
-        """Take what somebody said to one of our messages."""
+        """Process a person's response to a notification."""
         if not self._knows_messages:
-            # He may be quicker than our first thought, which says what his answer is about.
+            # A response can arrive before the first dispatch has determined the notifications.
             self._early.append(answer)
         elif self._dispatcher.take(answer, self._clock.unix_ms()):
             if self.pages is not None:
@@ -322,7 +322,7 @@ class Teller:
             self.think()
 
     def incident_at(self, place: str) -> str:
-        """The number of the incident that the message at ``place`` in Slack is about."""
+        """Return the incident number for the Slack message with the timestamp ``place``."""
         message = self._journal.standing_below("slack", place)
         return self._dispatcher.incident_of(message).rpartition("#")[2]
 
@@ -331,7 +331,7 @@ class Teller:
         return {name: receipt.get("key", name) for name, receipt in standing.items()}
 
     def _is_well(self) -> bool:
-        """Whether a quorum is well, the engine speaks, and nobody waits to be woken."""
+        """Check that there is a quorum, the engine is reporting, and no alarm or stuck page exists."""
         if self._situation is None or self._dispatcher.alarms:
             return False
         silent_ms = self._monotonic_ms() - self._heard_ms

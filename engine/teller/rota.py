@@ -1,4 +1,4 @@
-"""Who is on duty: times of the week by the clock on the wall, so that they stay right when it is changed (pure)."""
+"""Weekly on-call schedules in local time, so they stay correct across DST changes. No I/O."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -7,30 +7,33 @@ from itertools import pairwise
 from typing import NamedTuple
 
 DAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-"""Or their first three letters."""
+"""Weekday names. Their first three letters are also accepted."""
 DAY, WEEK = 24 * 60, 7 * 24 * 60
-"""In minutes."""
+"""Length of a day and of a week in minutes."""
 _CLOCK = re.compile(r"([01]?[0-9]|2[0-4]):([0-5][0-9])")
 
 
 class Span(NamedTuple):
-    """Some hours of some days; what goes on after midnight belongs to the day on which it began."""
+    """A time range on certain weekdays.
+
+    A shift that passes midnight belongs to its starting day.
+    """
 
     days: frozenset[int]
     begins: int
     lasts: int
-    """Minutes."""
+    """Length of the shift in minutes."""
 
     def covers(self, minute: int) -> bool:
-        """Whether ``minute`` of the week is among them."""
+        """Check whether the shift includes the given minute of the week."""
         return any((minute - day * DAY - self.begins) % WEEK < self.lasts for day in self.days)
 
 
 def spans_of(when: str | Sequence[str]) -> tuple[Span, ...]:
-    """The times that people write as ``mon-fri 08:00-20:00``, ``sat,sun`` or ``20:00-08:00``.
+    """Parse shifts written as ``mon-fri 08:00-20:00``, ``sat,sun`` or ``20:00-08:00``.
 
     Raises:
-        ValueError: there is no such time.
+        ValueError: A shift is invalid.
     """
     return tuple(map(_span, (when,) if isinstance(when, str) else when))
 
@@ -67,13 +70,13 @@ def _day(text: str) -> int:
 
 
 def is_on(when: str | Sequence[str], now: datetime) -> bool:
-    """Whether somebody with these times is on duty at ``now``, a local time; always without any."""
+    """Check whether the local time ``now`` is within the shifts ``when``. Empty means always."""
     minute = now.weekday() * DAY + now.hour * 60 + now.minute
     return not when or any(it.covers(minute) for it in spans_of(when))
 
 
 def gaps(rota: Iterable[str | Sequence[str]]) -> list[str]:
-    """The times of the week at which nobody is on duty, as people read them."""
+    """Return the times of the week at which nobody is on call, formatted for display."""
     each = list(rota)
     if not each or not all(each):
         return []

@@ -1,7 +1,8 @@
-"""What only the teller may know: tokens and secret addresses, each from a file of mode 0600 or the environment.
+"""The notifier's tokens and secret URLs, read from 0600 files or the environment.
 
-The environment is the worse place. What a process began with, the kernel shows to its whole user in
-``/proc/PID/environ`` until it ends, whatever it has taken out since: of the engine, and of whoever started it.
+Files are safer. The kernel shows a process's initial environment to all processes of the same user
+in ``/proc/PID/environ``, even after variables are removed. This applies to the engine and to the
+process that started it.
 """
 
 import os
@@ -28,48 +29,52 @@ SECRETS: Mapping[str, str] = {
     "discord-bot-token": "of your Discord application, under “Bot”",
     "teams-webhook-url": "the address that a workflow of Teams gave you",
 }
-"""By name, what it is."""
+"""A description of each secret, by name."""
 
 
 def variable_of(name: str) -> str:
-    """The environment variable that may hold the secret ``name``."""
+    """Return the name of the environment variable that may hold the secret ``name``."""
     return name.upper().replace("-", "_")
 
 
 def without_secrets(environment: Mapping[str, str] = os.environ) -> dict[str, str]:
-    """``environment`` for a child that tells nobody."""
+    """Return a copy of ``environment`` without the notifier's secrets, for a child process."""
     ours = {variable_of(name) for name in SECRETS}
     return {name: value for name, value in environment.items() if name not in ours}
 
 
 class Secrets:
-    """Looks secrets up, each time anew: a changed token counts at once."""
+    """Reader of the notifier's secrets.
+
+    Nothing is cached, so a changed token takes effect at once.
+    """
 
     def __init__(self, folder: str = "", environment: Mapping[str, str] = os.environ) -> None:
-        """Look into ``folder``; into the user's own configuration where it is empty."""
+        """Read secrets from ``folder``, or from the user's config directory if it is empty."""
         own = platformdirs.user_config_path("incident-commander")
         self.folder = Path(folder).expanduser() if folder else own
         self._environment = environment
 
     def find(self, name: str) -> str:
-        """The secret ``name``; empty where there is none.
+        """Return the secret ``name``, or an empty string if it is not set.
 
         Raises:
-            Malformed: others can read its file.
+            Malformed: Other users can read its file.
         """
         if found := self._environment.get(variable_of(name), "").strip():
             return found
         return secret_in(self.folder / name, "secret", may_be_missing=True)
 
     def is_exposed(self, name: str) -> bool:
-        """Whether ``name`` stands in the environment, where other programs of this user can read it."""
+        """Check whether the secret is in the environment, where the user's other programs can read it."""
         return bool(self._environment.get(variable_of(name), "").strip())
 
     def need(self, name: str) -> str:
-        """The secret ``name``.
+        """Return the required secret ``name``.
 
         Raises:
-            Malformed: it is missing, or others can read its file; says where to put it.
+            Malformed: The secret is missing, or other users can read its file. The message says
+                where to put it.
         """
         if found := self.find(name):
             return found
@@ -81,9 +86,9 @@ class Secrets:
 
 @contextmanager
 def kept_from_others() -> Generator[Mapping[str, str] | None]:
-    """Take the secrets out of this process's environment for as long as it has children.
+    """Remove the secrets from this process's environment, so that children do not inherit them.
 
-    Gives the whole environment for the one child that may have them; None where there are none in it.
+    Yield the full environment for the notifier process, or None if it contains no secrets.
     """
     with withheld(map(variable_of, SECRETS)) as ours:
         yield {**os.environ, **ours} if ours else None

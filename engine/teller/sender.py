@@ -1,7 +1,7 @@
-"""One way's own task: it sends the difference between what stands there and what should.
+"""The sender task of one channel, which brings its notifications up to date.
 
-Nothing waits for it, and it waits for no other way. Letters go one after the other, so that no late
-one overtakes the end of its incident.
+Channels never block each other or the dispatcher. Each channel sends sequentially, so a delayed
+update cannot arrive after the incident's resolution.
 """
 
 import asyncio
@@ -21,23 +21,23 @@ from engine.teller.way import NEVER_S, Letter, NotTaken, Way
 FIRST_PAUSE_S = 1.0
 MAX_PAUSE_S = 60.0
 PAGE_PAUSE_S = 5.0
-"""The longest between two tries to wake somebody: whoever comes back hears of it within ten seconds."""
+"""Maximum delay between attempts to deliver a page, so that it arrives within ten seconds after the channel recovers."""
 LOOK_EVERY_S = 0.5
 REPLIES = "/replies"
-"""Ends the slot of what stands below a message."""
+"""Suffix of the journal slot for a notification's thread replies."""
 
 log = structlog.get_logger()
 
 
 class Wanted(NamedTuple):
-    """A message that should stand, and what is asked of this way about it."""
+    """A notification that a channel should show, with the channel's delivery options."""
 
     message: Message
     listener: Listener
 
 
 class Due(NamedTuple):
-    """A letter that is to be sent now."""
+    """A delivery that is due now."""
 
     act: Act
     slot: str
@@ -45,27 +45,27 @@ class Due(NamedTuple):
 
     @property
     def message(self) -> Message:
-        """What it is about."""
+        """The message to deliver."""
         return self.wanted.message
 
 
 class Pause(NamedTuple):
-    """Since when a slot waits after a failure, by a clock that never goes back."""
+    """The retry state after failed deliveries, timed on a monotonic clock."""
 
     began_ms: int
     failures: int
     asked_s: float
-    """What the other side wants, or what is no use sooner; 0 for neither."""
+    """The retry delay that the error specified, or 0 for exponential backoff."""
 
     def is_over(self, now_ms: int, *, is_page: bool) -> bool:
-        """Whether the next try may be made."""
+        """Check whether the retry delay has passed."""
         most_s = PAGE_PAUSE_S if is_page else MAX_PAUSE_S
         pause_s = self.asked_s or min(most_s, FIRST_PAUSE_S * 2 ** min(self.failures - 1, 10))
         return now_ms - self.began_ms >= int(1_000 * min(pause_s, NEVER_S))
 
 
 class Sender:
-    """Takes the messages of one way there."""
+    """Task that delivers the notifications of one channel, with retries."""
 
     def __init__(
         self,
@@ -76,7 +76,11 @@ class Sender:
         gap_s: float = 0.0,
         called: Callable[[str, Message], None] = lambda _way, _message: None,
     ) -> None:
-        """``gap_s`` has to lie between two letters, as the other side wants it; ``called`` is told of each page."""
+        """Set up the sender for the channel ``way``.
+
+        ``gap_s`` is the channel's minimum time between messages. ``called`` is invoked for each
+        delivered page.
+        """
         self.name = name
         self._way = way
         self._journal = journal
@@ -85,18 +89,18 @@ class Sender:
         self._called = called
         self._wanted: Sequence[Wanted] = ()
         self._pauses: dict[str, Pause] = {}
-        """By slot, or for all of them."""
+        """The backoff state by slot. The empty key applies to the whole channel."""
         self.why = ""
-        """Why the newest letter was not taken; empty when it was."""
+        """The reason why the last delivery failed, or empty if it succeeded."""
         self.stuck_ms = 0
-        """Since when letters wait in vain; 0 while none does."""
+        """Time since which deliveries have been failing, or 0 if none is."""
 
     def want(self, wanted: Sequence[Wanted]) -> None:
-        """From now on, this is what should stand."""
+        """Replace the set of notifications that the channel should show."""
         self._wanted = wanted
 
     def has(self, message: Message) -> bool:
-        """Whether the message is known to stand there, as people were called for it last."""
+        """Check whether ``message`` was delivered as a page in the current paging round."""
         told, _ = self._journal.letter(self.name, message.name)
         rounds = [it.listener.round for it in self._wanted if it.message.name == message.name]
         has_it = told is not None and told.stands and told.stage.is_urgent
@@ -104,17 +108,17 @@ class Sender:
 
     @property
     def is_page_stuck(self) -> bool:
-        """Whether somebody should have been woken by now."""
+        """Whether deliveries are failing while an unacknowledged page is open."""
         return bool(self.stuck_ms) and any(it.message.is_open_page for it in self._wanted)
 
     async def run(self) -> None:
-        """Send whatever is due, until cancelled."""
+        """Send due deliveries until cancelled."""
         while True:
             sent = await self.send_next()
             await asyncio.sleep(self._gap_s if sent else LOOK_EVERY_S)
 
     async def send_next(self) -> bool:
-        """Send the most urgent letter that is due; False when none is, or it was not taken."""
+        """Send the most urgent due delivery. Return False if none is due or it failed."""
         now_ms = self._clock.unix_ms()
         due = [it for wanted in self._wanted for it in self._due(wanted, now_ms)]
         if not due:
@@ -126,13 +130,13 @@ class Sender:
         return await self._send(max(ready, key=self._urgency), now_ms)
 
     def _urgency(self, due: Due) -> tuple[int, int]:
-        """Among equals, letters that fail again and again let the others go first."""
+        """Return a sort key by urgency. At equal urgency, deliveries that keep failing go last."""
         pause = self._pauses.get(due.slot)
         return due.message.stage.rank, -pause.failures if pause else 0
 
     def _pauses_now(self, due: Due) -> bool:
         now_ms = self._clock.monotonic_ns() // 1_000_000
-        # A receiver of [handover] may wake somebody each time that it fails.
+        # Retry ``[handover]`` slowly, because its receiver may page someone on each failed attempt.
         is_page = due.message.is_open_page and due.wanted.listener.habit is not Habit.ONCE
         pauses = [self._pauses[it] for it in ("", due.slot) if it in self._pauses]
         return not all(it.is_over(now_ms, is_page=is_page) for it in pauses)
@@ -142,7 +146,8 @@ class Sender:
         told, intent = self._journal.letter(self.name, message.name)
         unsure = intent is not None and intent.may_have_arrived
         if listener.habit is Habit.IN_PLACE:
-            # First: in a storm the message itself changes all the time, and makes no sound.
+            # Send the reply first: in a storm the message is edited constantly, and edits alert
+            # nobody.
             slot = message.name + REPLIES
             reply, _ = self._journal.letter(self.name, slot)
             if reply_due(message, told, reply, listener, now_ms):
@@ -155,7 +160,7 @@ class Sender:
         number = told.number if told is not None else 0
         repeats = False
         if before is not None:
-            # A letter that says something else is another one, or its receiver would throw it away.
+            # Changed content needs a new id, or the receiver would discard it as a duplicate.
             repeats = (before.act, before.digest) == (due.act, due.message.digest)
             number = before.number - 1 if repeats else before.number
         maybe = before is not None and before.may_have_arrived
@@ -176,12 +181,13 @@ class Sender:
             self._failed(due, intent, maybe=maybe, error=error, now_ms=now_ms)
             return False
         except Exception as error:
-            # A mistake of ours in one way shall not silence the others.
+            # A bug in one channel must not stop the others.
             log.exception("way_broken", way=self.name)
             why = NotTaken(f"internal error: {type(error).__name__}", may_have_arrived=True)
             self._failed(due, intent, maybe=maybe, error=why, now_ms=now_ms)
             return False
-        # Before the receipt: a letter that has one is not sent again, and its call would be lost.
+        # Record the page before the receipt. After the receipt it is not resent, so a crash would
+        # lose the record.
         is_silent = due.wanted.listener.habit is Habit.IN_PLACE and due.act is not Act.REPLY
         if due.message.is_open_page and not is_silent:
             self._called(self.name, due.message)
@@ -194,7 +200,7 @@ class Sender:
         return True
 
     def _receipt(self, due: Due, told: Told | None) -> dict[str, str]:
-        """What the other side calls the message, or the one that a reply stands below."""
+        """Return the channel's ids for the message, or for the thread's root if this is a reply."""
         if due.act is Act.REPLY:
             told, _ = self._journal.letter(self.name, due.message.name)
         return told.receipt if told is not None else {}

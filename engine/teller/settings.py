@@ -1,4 +1,7 @@
-"""``[tell]`` of the settings: who is told by which way. It holds no secret (``engine.teller.secrets``)."""
+"""The ``[tell]`` settings: who is notified on which channel.
+
+Secrets are not part of the settings; see ``engine.teller.secrets``.
+"""
 
 import re
 from datetime import datetime, time
@@ -15,12 +18,12 @@ from engine.teller.rota import is_on, spans_of
 from engine.toml_files import tables_in
 
 PAGING = ("pagerduty", "command", "apprise", "mail")
-"""Ways that wake somebody, the surest first: who does not say whom to page gets these."""
+"""The channels that can page someone, most reliable first. This is the default paging order."""
 CHATS = ("slack", "telegram", "discord")
-"""Ways that have one message for one incident, which changes where it stands."""
+"""The channels that show one message per incident and edit it in place."""
 WAYS = ("slack", "webhook", *PAGING, "telegram", "discord", "teams")
 HANDOVER = "handover"
-"""The ways of the policy's ``[handover]``, which no step can name."""
+"""Name for the channels of the policy's ``[handover]`` table, which paging steps cannot use."""
 Seconds = Annotated[int, msgspec.Meta(ge=30, le=7 * 86_400)]
 Words = str | tuple[str, ...]
 
@@ -29,10 +32,11 @@ LOOPBACK = ("127.0.0.1", "::1", "localhost")
 
 
 def check_url(field: str, url: str) -> None:
-    """Refuse an address to which nothing may be sent.
+    """Reject a URL that is not safe to send notifications to.
 
     Raises:
-        ValueError: it is neither https nor on this machine. It may be a secret, so it is not repeated.
+        ValueError: The URL is neither HTTPS nor HTTP on this machine. The message omits the URL,
+            which may be a secret.
     """
     try:
         parts = urlsplit(url)
@@ -45,36 +49,39 @@ def check_url(field: str, url: str) -> None:
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One of those who are paged, one after the other."""
+    """One step of the paging escalation: a channel, its recipients and a timeout."""
 
     by: str
-    """The way: pagerduty, mail, command, apprise, slack, webhook, telegram, discord or teams."""
+    """The channel: pagerduty, mail, command, apprise, slack, webhook, telegram, discord or teams."""
     to: Words = ()
-    """Mail: his addresses; command: words that it gets after its own."""
+    """For mail, the recipients' addresses. For a command, extra arguments to append."""
     wait_s: Seconds = 600
-    """How long he has to answer before the next one is paged too."""
+    """Seconds to wait for an acknowledgement before the next step is also paged."""
     when: Words = ()
-    """When he is on duty, as ``mon-fri 08:00-20:00``, by the clock in ``zone``; always without it."""
+    """The on-call hours in the time zone ``zone``, such as ``mon-fri 08:00-20:00``.
+
+    Empty means always.
+    """
 
     def __post_init__(self) -> None:
-        """Refuse what is no time."""
+        """Reject invalid on-call hours."""
         spans_of(self.when)
 
 
 class Smtp(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The server that takes mail."""
+    """Settings of the SMTP server for email notifications."""
 
     server: str = "127.0.0.1:25"
     sender: str = ""
-    """Whom mails come from; the first recipient without it."""
+    """The From address. Defaults to the first recipient."""
     user: str = ""
     tls: Literal["starttls", "tls", "none"] = "starttls"
-    """``none`` on this machine only."""
+    """The TLS mode. ``none`` is allowed only for a server on this machine."""
     authority: str = ""
-    """File with the certificate of an authority of your own."""
+    """Path of the certificate of a private certificate authority."""
 
     def __post_init__(self) -> None:
-        """Refuse what would send a password, or an incident, in clear text."""
+        """Reject an invalid server address, and unencrypted connections to other machines."""
         host, _, port = self.server.rpartition(":")
         if not host or not port.isdigit() or not 0 < int(port) < 1 << 16:
             raise ValueError(f"server: {self.server!r} is none; it looks like smtp.example.com:587")
@@ -83,66 +90,78 @@ class Smtp(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Addresses(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where services are asked, if not at their usual address: a proxy, or a stand-in for a rehearsal."""
+    """Overrides of the notification services' API URLs, for a proxy or a test server."""
 
     slack: str = "https://slack.com/api/"
     pagerduty: str = ""
-    """Of events; by ``region`` without it."""
+    """URL of the PagerDuty Events API. The default depends on ``region``."""
     pagerduty_api: str = ""
     telegram: str = "https://api.telegram.org"
     discord: str = "https://discord.com/api/v10"
 
     def __post_init__(self) -> None:
-        """Refuse what would send a token in clear text."""
+        """Reject URLs that would send a token unencrypted."""
         for name in self.__struct_fields__:
             if url := getattr(self, name):
                 check_url(f"addresses.{name}", url)
 
 
 class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The whole table."""
+    """The notification settings, from the ``[tell]`` table."""
 
     slack: str = ""
-    """Channel that hears of every incident: one message each, which changes."""
+    """The Slack channel that gets one message per incident, edited as the incident changes."""
     webhook: bool | str = False
-    """Address that hears of every incident, signed; ``true`` where it is a secret itself."""
+    """The URL that gets a signed webhook for every incident, or ``true`` to read the URL from a secret."""
     mail: Words = ()
-    """Addresses that hear when people are needed."""
+    """The email addresses to notify when an incident needs a person."""
     command: tuple[str, ...] = ()
-    """Program and arguments, run without a shell; it gets one JSON object on standard input."""
+    """A program and its arguments, run without a shell.
+
+    It receives one JSON object on standard input.
+    """
     apprise: bool = False
-    """Whether to tell by the services whose addresses are in the secret ``apprise-urls``."""
+    """Whether to notify the Apprise services listed in the secret ``apprise-urls``."""
     page: str | tuple[str | Step, ...] = ()
-    """Who is woken, one after the other."""
+    """The paging steps, in escalation order."""
     region: Literal["us", "eu"] = "us"
-    """Of PagerDuty."""
+    """The PagerDuty service region."""
     acknowledged_s: Annotated[int, msgspec.Meta(ge=60, le=86_400)] = 3_600
-    """How long somebody's word that he looks after it holds."""
+    """How long an acknowledgement lasts, in seconds."""
     quiet: str = ""
-    """``22:00-07:00``: what is mended already waits until the morning."""
+    """Quiet hours, such as ``22:00-07:00``, during which notifications about resolved incidents are postponed."""
     zone: str = ""
-    """Time zone of these hours, as ``Europe/London``; the machine's own without it."""
+    """The time zone for quiet hours and on-call hours, such as ``Europe/London``.
+
+    Defaults to the machine's.
+    """
     heartbeat: bool = False
-    """Whether to call the secret ``heartbeat-url`` once a minute while all is well."""
+    """Whether to request the URL in the secret ``heartbeat-url`` every minute while the swarm is healthy."""
     secrets: str = ""
-    """Folder of the secrets; your own configuration's without it."""
+    """The directory that holds the secrets. Defaults to the user's config directory."""
     smtp: Smtp = Smtp()
     addresses: Addresses = Addresses()
     public_url: str = ""
-    """Address at which people's telephones reach ``listen``: each message gets a link to a page there."""
+    """The URL at which people's phones can reach ``listen``.
+
+    If set, each notification links to an incident web page.
+    """
     listen: str = "127.0.0.1:4330"
-    """Where these pages are served, in the clear: what encrypts stands in front."""
+    """The listen address for the incident web pages.
+
+    It serves plain HTTP, so a proxy must provide TLS.
+    """
     telegram: int | str = ""
-    """Chat that hears of every incident: one message each, which changes."""
+    """The Telegram chat that gets one message per incident, edited as the incident changes."""
     discord: int | str = ""
-    """The same for a channel, by its id."""
+    """The id of the Discord channel that gets one message per incident, edited as the incident changes."""
     teams: bool = False
-    """Whether to post every page by the workflow whose address is the secret ``teams-webhook-url``."""
+    """Whether to post every page to the Teams workflow in the secret ``teams-webhook-url``."""
     discord_mention: int | str = ""
     """The role id, ``@here`` or ``@everyone`` that a page in Discord mentions."""
 
     def __post_init__(self) -> None:
-        """Refuse what could not be carried out when it is needed."""
+        """Reject invalid settings now, rather than failing when a notification is due."""
         if isinstance(self.webhook, str):
             check_url("webhook", self.webhook)
         if self.command and not self.command[0].startswith("/"):
@@ -174,7 +193,7 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def steps(self) -> tuple[Step, ...]:
-        """Who is paged, one after the other; an empty step would only lose time."""
+        """The paging steps in order, without mail steps that have no recipient and would only add delay."""
         named = (self.page,) if isinstance(self.page, str) else self.page
         named = named or tuple(by for by in PAGING if self.has(by))
         steps = (it if isinstance(it, Step) else Step(it) for it in named)
@@ -182,26 +201,26 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def skipped(self) -> int:
-        """How many steps name nobody."""
+        """Number of paging steps skipped because they have no recipient."""
         named = () if isinstance(self.page, str) else self.page
         return len(named) - len(self.steps) if named else 0
 
     def on_duty(self, now_ms: int) -> set[int]:
-        """Which of ``steps`` are on duty at ``now_ms``; everybody where nobody would be."""
+        """Return the indexes of the steps on duty at ``now_ms``, or all steps if none is."""
         now = datetime.fromtimestamp(now_ms / 1_000, ZoneInfo(self.zone) if self.zone else None)
         steps = self.steps
         found = {number for number, it in enumerate(steps) if is_on(it.when, now)}
         return found or set(range(len(steps)))
 
     def has(self, way: str) -> bool:
-        """Whether ``way`` was set up beside ``page``."""
+        """Check whether the channel ``way`` is configured by its own setting, outside ``page``."""
         return bool(getattr(self, way, False))
 
     def is_quiet(self, now_ms: int) -> bool:
-        """Whether what is mended shall wait at ``now_ms``.
+        """Check whether ``now_ms`` is within the quiet hours.
 
         Raises:
-            ValueError: there are no such hours, or no such zone.
+            ValueError: The quiet hours or the time zone are invalid.
         """
         try:
             zone = ZoneInfo(self.zone) if self.zone else None
@@ -213,20 +232,20 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             begins, ends = (time.fromisoformat(it.strip()) for it in self.quiet.split("-"))
         except ValueError:
             raise ValueError(f"quiet: {self.quiet!r} are no hours; write 22:00-07:00") from None
-        # Local hours are read off a local clock, so they stay right when it is put forward or back.
+        # Compare local wall-clock times, so that the hours stay correct across DST changes.
         now = datetime.fromtimestamp(now_ms / 1_000, zone).time()
         return begins <= now < ends if begins <= ends else now >= begins or now < ends
 
 
 class Orders(msgspec.Struct, frozen=True):
-    """What the engine has its teller do: one file in the teller's folder."""
+    """The configuration that the engine passes to the notifier in a file in the notifier's directory."""
 
     tell: Tell | None = None
     handover: Handover = Handover()
 
     @property
     def ways(self) -> list[str]:
-        """Each way that is set up, as ``main.py tell --test`` takes it."""
+        """The names of the configured channels, as accepted by ``main.py tell --test``."""
         tell = self.tell or Tell()
         called = {step.by for step in tell.steps}
         ways = [way for way in WAYS if tell.has(way) or way in called]
@@ -234,10 +253,10 @@ class Orders(msgspec.Struct, frozen=True):
 
 
 def read_tell(path: Path) -> Tell | None:
-    """``[tell]`` in a TOML file that may hold other tables too; None where there is none.
+    """Read the ``[tell]`` table from a TOML file, or return None if there is none.
 
     Raises:
-        Malformed: the file or the table is wrong.
+        Malformed: The file or the table is invalid.
     """
     try:
         found = tables_in(path).get("tell")

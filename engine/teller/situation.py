@@ -1,6 +1,7 @@
-"""What the engine tells the teller, again and again: all that is wrong now, as typed values and our words.
+"""Types for the status that the engine periodically sends to the notifier, and for its reply.
 
-The teller knows no log and no telemetry. What stands here was seen by f+1 agents, or by the engine itself.
+The notifier has no access to the ledger or telemetry. Everything in the status was observed by f+1
+agents or by the engine itself.
 """
 
 from enum import StrEnum
@@ -12,48 +13,54 @@ from engine.vocabulary import FaultKind, ServiceName
 
 
 class Stage(StrEnum):
-    """How much people are needed, the least first."""
+    """How urgently an incident needs a person, from least to most."""
 
     OVER = "over"
     MENDING = "mending"
-    """The swarm works on it."""
+    """The swarm is fixing the incident."""
     ASKS = "asks"
-    """The swarm waits for somebody's word."""
+    """The swarm is waiting for approval of a plan."""
     PEOPLE = "people"
-    """Nobody mends it but people."""
+    """The incident is escalated; only people can fix it."""
 
     @property
     def is_urgent(self) -> bool:
-        """Whether somebody is to be woken for it."""
+        """Whether someone must be paged at this stage."""
         return self in (Stage.ASKS, Stage.PEOPLE)
 
     @property
     def rank(self) -> int:
-        """The higher, the more people are needed."""
+        """The stage's position in the order of urgency. Higher is more urgent."""
         return list(Stage).index(self)
 
 
 class Alarm(msgspec.Struct, frozen=True):
-    """What people are told, as JSON: typed values, and of telemetry at most one redacted log line."""
+    """An alarm as sent to people in JSON.
+
+    Its only raw telemetry is at most one redacted log line.
+    """
 
     id: str
-    """Names this alarm for ever: whoever hears it twice can know."""
+    """The alarm's permanent id, which receivers can use to detect duplicates."""
     kind: Literal["handed-over", "asks", "dead-man", "violated", "disk", "ledger"]
     why: str
     incident: str = ""
     attempts: int = 0
     service: ServiceName = ServiceName("")
-    """What the last diagnosis suspected most; empty when it suspected nothing."""
+    """The top suspect of the last diagnosis, or empty if there is none."""
     fault: FaultKind | None = None
     probability_permille: int = 0
     remedy: str = ""
-    """What people have to do, where the service's log says what is wrong."""
+    """The manual fix, if the service's log indicates a known cause."""
     line: str = ""
-    """That line's template, which the engine replaces with a redacted example for the notifier."""
+    """The template of the log line that shows the cause.
+
+    The engine replaces it with a redacted example for the notifier.
+    """
 
     @property
     def in_words(self) -> str:
-        """The alarm as one line for a screen."""
+        """The alarm as one line of text for display."""
         remedy = f"; {self.remedy}" if self.remedy else ""
         line = f" (“{self.line}”)" if self.line else ""
         return f"{self.service or self.incident}: {self.why}{remedy}{line}"
@@ -64,14 +71,14 @@ LOG_LINE, OLD_LOG_LINE, TRACE = "Its log says", "Its log said earlier", "Stack t
 
 
 class Fact(msgspec.Struct, frozen=True, array_like=True):
-    """One line of a message."""
+    """One labeled line of a notification."""
 
     label: str
     words: str
 
     @property
     def is_log_text(self) -> bool:
-        """Whether ``words`` is quoted from a log: it may have several lines and any characters."""
+        """Whether ``words`` is quoted from a log, so it may have several lines and any characters."""
         return self.label in (LOG_LINE, OLD_LOG_LINE, TRACE)
 
 
@@ -90,65 +97,74 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One thing that is wrong: an incident, or something about the swarm itself."""
+    """An open incident or an active alarm about the swarm itself."""
 
     key: str
     """The incident's key, or the alarm's id."""
     subject: str
-    """What it is about: trouble with one subject, again and again, is one message."""
+    """The grouping key. Repeated problems with the same subject share one notification."""
     title: str
     stage: Stage
     facts: tuple[Fact, ...] = ()
     since_ms: int = 0
-    """Unix milliseconds; 0 where the engine does not know any more."""
+    """Start time in Unix milliseconds, or 0 if the engine no longer knows it."""
     acknowledged: str = ""
-    """Who looks after it, by the log."""
+    """The person who acknowledged the incident, according to the ledger."""
     is_planned: bool = False
-    """People work on it anyway: nobody is woken."""
+    """Whether a maintenance window covers the incident, in which case nobody is paged."""
     is_own: bool = False
-    """About the swarm itself: it always has a message of its own."""
+    """Whether the problem concerns the swarm itself.
+
+    Such a problem always gets its own notification.
+    """
     do: str = ""
-    """What its reader has to do first; empty where the swarm is on it, or nobody knows."""
+    """The recipient's next step.
+
+    Empty if the swarm is handling the incident or no step is known.
+    """
     fault: str = ""
-    """Names the fault whenever it comes, as its title does not: that says how many users suffer, for instance."""
+    """A name for the fault that stays the same on each occurrence, unlike the title, which includes the user impact."""
     acknowledged_until_ms: int = 0
-    """How long the log takes somebody's word for it: it tells one word from the next."""
+    """Expiry time of the acknowledgement in the ledger.
+
+    It also distinguishes successive acknowledgements.
+    """
     well_since_ms: int = 0
-    """Since when users are served again; 0 while they are not, or where nobody measures it."""
+    """Time since which user requests succeed again, or 0 if they still fail or are not measured."""
     waits_until_ms: int = 0
-    """How long a plan waits for somebody's word; 0 where none does."""
+    """The deadline for approving the plan, or 0 if no plan is waiting."""
     approved: int = 0
-    """How many of its plans somebody has said yes to."""
+    """Number of the incident's plans that a person has approved."""
     is_undiagnosed: bool = False
-    """Whether ``fault`` is only a stand-in because no cause is suspected yet."""
+    """Whether ``fault`` is only a placeholder because no cause is suspected yet."""
     template: str = ""
     """Template of the log line that supports the diagnosis. Empty if there is none."""
     failures: tuple[Failure, ...] = ()
 
 
 class Ended(msgspec.Struct, frozen=True, array_like=True):
-    """How an incident ended, in our words."""
+    """A description of how an incident was resolved."""
 
     key: str
     how: str
     title: str = ""
-    """What was wrong, as one tells it afterwards."""
+    """The incident's title in the past tense."""
     do: str = ""
-    """What is left to do."""
+    """The manual follow-up that remains."""
     ended_ms: int = 0
-    """Unix milliseconds; 0 where the engine does not know any more."""
+    """End time in Unix milliseconds, or 0 if the engine no longer knows it."""
 
 
 class Users(msgspec.Struct, frozen=True, array_like=True):
-    """How those who use what is promised fare at the moment."""
+    """The current failure rate of user requests for the SLO's subject."""
 
     subject: str
     failing: int
-    """Per mille of their requests that fail."""
+    """The share of user requests that fail, in per mille."""
 
 
 class Away(msgspec.Struct, frozen=True):
-    """A machine that has fallen silent, and what is not watched meanwhile."""
+    """A node that has stopped reporting, and the services that are unmonitored as a result."""
 
     place: str
     since_ms: int
@@ -156,34 +172,40 @@ class Away(msgspec.Struct, frozen=True):
 
 
 class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Everything at one moment."""
+    """The engine's complete status at one point in time, as sent to the notifier."""
 
     at_ms: int
     fleet: str
     cluster: str
-    """The cluster's id, hexadecimal."""
+    """The cluster id in hexadecimal."""
     epoch: int
     ready: bool = True
-    """Whether a quorum of agents is well."""
+    """Whether a quorum of agents is healthy."""
     blind: bool = False
     """Whether telemetry is stale."""
     disk: str = ""
-    """What is wrong with the run's disk, …"""
+    """A description of the disk space problem in the data directory, or empty if there is none."""
     make_room: str = ""
-    """… and what to do."""
+    """The suggested fix for the disk space problem."""
     troubles: tuple[Trouble, ...] = ()
     ended: tuple[Ended, ...] = ()
-    """The incidents that ended last."""
+    """The most recently resolved incidents."""
     alarms: tuple[Alarm, ...] = ()
-    """The same in the form of ``[handover]``."""
+    """The incidents that need people, in the alarm format for ``[handover]``."""
     speaker: str = ""
-    """The key by which the teller may speak for people, hexadecimal; empty until operators appoint it."""
+    """The public key, in hexadecimal, with which the notifier may submit responses.
+
+    Empty until operators authorize it.
+    """
     ordered: tuple[int, ...] = ()
-    """The numbers of what it said lately and what stands in the log."""
+    """The counters of the notifier's recent submissions that are in the ledger."""
     format: int = 0
-    """By which the log is counted: what a format does not know is not said."""
+    """The ledger's format version.
+
+    The notifier submits only operations that this format supports.
+    """
     users: Users | None = None
-    """None where nobody measures it."""
+    """The current user impact, or None if it is not measured."""
     away: tuple[Away, ...] = ()
     ledger: str = ""
     """Why the engine cannot write or follow the ledger. Empty if it can."""
@@ -193,9 +215,9 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Word(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What the teller answers."""
+    """The notifier's reply to an engine status."""
 
     notices: tuple[str, ...] = ()
-    """What every screen must say: who was not reached, and who is told instead."""
+    """Warnings that every screen must show, such as failed deliveries and skipped paging steps."""
     submissions: tuple[bytes, ...] = ()
-    """What people said, signed by the teller, to be brought into the log."""
+    """People's responses, signed by the notifier, for the engine to submit to the ledger."""

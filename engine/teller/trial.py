@@ -1,4 +1,4 @@
-"""One marked message by each way, from its beginning to its end: does it arrive, and what is missing if not?"""
+"""Testing of notification channels: sends a marked test incident and reports what is missing."""
 
 import secrets
 from collections.abc import AsyncIterator, Iterator
@@ -26,7 +26,7 @@ STEPS = {
 
 
 class Result(NamedTuple):
-    """What came of one step."""
+    """The outcome of one step of a channel test."""
 
     way: str
     said: str
@@ -34,7 +34,7 @@ class Result(NamedTuple):
 
 
 def letters(habit: Habit, fleet: str, now_ms: int) -> Iterator[Letter]:
-    """A message that is raised, changed and ended, as the way would be told of an incident."""
+    """Yield test notifications that open, update and close an incident in the given delivery mode."""
     name = f"test-{secrets.token_hex(8)}"
     message = Message(
         name=name,
@@ -59,7 +59,7 @@ def letters(habit: Habit, fleet: str, now_ms: int) -> Iterator[Letter]:
 
 
 async def try_way(crew: Crew, fleet: str, now_ms: int) -> AsyncIterator[Result]:
-    """Send them one after the other; the first that is not taken is the last."""
+    """Send the test notifications to a channel and yield each result, stopping at the first failure."""
     name, receipt = crew.member.name, dict[str, str]()
     for letter in letters(crew.member.habit, fleet, now_ms):
         try:
@@ -74,7 +74,10 @@ async def try_way(crew: Crew, fleet: str, now_ms: int) -> AsyncIterator[Result]:
 
 
 async def check_reach(crew: Crew) -> Result | None:
-    """Check what a delivered test message does not prove. Return None if there is nothing to add."""
+    """Check what a delivered test message does not prove, such as that mentions work.
+
+    Return None if there is nothing to report.
+    """
     name, way = crew.member.name, crew.way
     if isinstance(way, Teams):
         advice = "Check that three cards are in the channel; if not, see the workflow's run history"

@@ -1,4 +1,4 @@
-"""What every way of telling people offers, and how it says that something was not taken (pure)."""
+"""The interface that every notification channel implements, and its error type. No I/O."""
 
 from typing import Protocol
 
@@ -8,32 +8,32 @@ from engine.teller.letters import Act
 from engine.teller.message import Message
 
 NEVER_S = 3_600.0
-"""Between two tries of what only a person can mend."""
+"""Retry delay after an error that only a person can fix."""
 
 
 class Letter(msgspec.Struct, frozen=True):
-    """One thing to send."""
+    """One delivery to a channel: an action and the message it applies to."""
 
     act: Act
     message: Message
     id: str
-    """The same when it is sent again."""
+    """The delivery id, which stays the same on retries."""
     repeats: bool = False
-    """Whether it may have arrived already."""
+    """Whether an earlier attempt may already have arrived."""
     receipt: dict[str, str] = {}
-    """What the other side calls the message that this is about."""
+    """The channel's identifiers for the message that this delivery updates."""
     due_ms: int = 0
-    """When it was tried first; 0 for now."""
+    """Time of the first attempt, or 0 for now."""
 
     @property
     def happened_ms(self) -> int:
-        """When that happened which it tells, however late it arrives; 0 for now."""
+        """Time of the event being reported, regardless of delivery delays. 0 means now."""
         known_ms = {Act.OPEN: self.message.since_ms, Act.CLOSE: self.message.ended_ms}
         return known_ms.get(self.act, 0) or self.due_ms
 
     @property
     def event(self) -> str:
-        """What happened, for programs."""
+        """The event type for webhooks and commands, such as ``incident.opened``."""
         return _EVENTS[self.act]
 
 
@@ -48,7 +48,7 @@ _EVENTS = {
 
 
 class NotTaken(Exception):
-    """A letter was not taken; the message says why, and holds no address and no secret."""
+    """A notification could not be delivered. The message has the reason but no URL or secret."""
 
     def __init__(
         self,
@@ -59,14 +59,15 @@ class NotTaken(Exception):
         only_this: bool = False,
         again_s: float = 0.0,
     ) -> None:
-        """Say why, and what somebody can do about it.
+        """Describe the failure and its fix.
 
         Args:
-            why: in a few words.
-            remedy: what a person has to do; empty where waiting helps.
-            may_have_arrived: whether nobody can know.
-            only_this: whether another letter may be taken all the same.
-            again_s: when to try again, where the other side said so or where it is no use sooner.
+            why: A short reason.
+            remedy: What a person must do, or empty if a retry may succeed.
+            may_have_arrived: Whether the notification may have been delivered anyway.
+            only_this: Whether the failure affects only this notification rather than the whole channel.
+            again_s: Seconds to wait before a retry, if the service asked for that or an earlier
+                retry is pointless.
         """
         super().__init__(f"{why}; {remedy}" if remedy else why)
         self.may_have_arrived = may_have_arrived
@@ -75,13 +76,13 @@ class NotTaken(Exception):
 
 
 class Way(Protocol):
-    """Takes letters to people, one after the other."""
+    """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken; returns what the other side calls the message.
+        """Deliver ``letter`` and return the channel's identifiers for the message.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            engine.codec.Malformed: a secret is missing; says where to put it.
+            NotTaken: The delivery failed or its outcome is unknown.
+            engine.codec.Malformed: A secret is missing. The message says where to put it.
         """
         ...

@@ -1,1 +1,1 @@
-"""The ways by which people are told, one module each; all offer what ``engine.teller.way`` asks for."""
+"""The notification channels, one per module. All implement ``engine.teller.way``."""

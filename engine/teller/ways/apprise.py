@@ -1,4 +1,7 @@
-"""Apprise: some hundred further services, as far as it goes: it says only whether all took a text."""
+"""Notification channel for Apprise, which supports about a hundred more services.
+
+Apprise reports only whether all services accepted a message.
+"""
 
 import asyncio
 import re
@@ -13,7 +16,7 @@ from engine.teller.situation import Fact
 from engine.teller.way import Letter, NotTaken
 
 _MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
-"""The start of a mention, a link or a tag in the chats that Apprise posts to."""
+"""Matches the start of a mention, a link or a tag in the chats that Apprise posts to."""
 
 
 def _inert(fact: Fact) -> str:
@@ -23,10 +26,10 @@ def _inert(fact: Fact) -> str:
 
 
 def load() -> Any:  # noqa: ANN401 -- a package that need not be there
-    """The package.
+    """Import and return the optional ``apprise`` package.
 
     Raises:
-        Malformed: it is not installed.
+        Malformed: The package is not installed.
     """
     try:
         import apprise
@@ -36,18 +39,18 @@ def load() -> Any:  # noqa: ANN401 -- a package that need not be there
 
 
 class Apprise:
-    """Tells the services whose addresses are in the secret ``apprise-urls``."""
+    """Channel that notifies the services listed in the secret ``apprise-urls``."""
 
     def __init__(self, secrets: Secrets, zone: tzinfo | None = None) -> None:
         self._secrets = secrets
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Send ``letter`` to all configured Apprise services.
 
         Raises:
-            NotTaken: one of the services did not take it; the others may have.
-            Malformed: the package or the secret is missing.
+            NotTaken: At least one service did not accept it. The others may have.
+            Malformed: The package or the secret is missing.
         """
         package = load()
         teller = package.Apprise()

@@ -1,4 +1,4 @@
-"""A command of the user's own: it gets one JSON object on standard input, and no shell."""
+"""Notification channel that runs a user's command, without a shell, with JSON on stdin."""
 
 import asyncio
 import os
@@ -15,11 +15,11 @@ WITHIN_S = 30.0
 
 
 async def run_with(argv: Sequence[str], message: bytes, within_s: float) -> str:
-    """Run ``argv`` with ``message`` on standard input; why it failed, empty when it did not.
+    """Run ``argv`` with ``message`` on stdin. Return an error text, or "" on success.
 
     Raises:
-        OSError: there is no such program.
-        TimeoutError: it took longer than ``within_s``; it was ended with all that it had started.
+        OSError: The program cannot be started.
+        TimeoutError: It ran longer than ``within_s`` and was killed together with its children.
     """
     process = await asyncio.create_subprocess_exec(
         *argv,
@@ -35,17 +35,17 @@ async def run_with(argv: Sequence[str], message: bytes, within_s: float) -> str:
             await process.communicate(message + b"\n")
     finally:
         if process.returncode is None:
-            # With whatever it has started: it has a process group of its own.
+            # The command has its own process group, so this also kills its children.
             os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
     return f"{argv[0]} ended with {process.returncode}" if process.returncode else ""
 
 
 async def hand_to(argv: Sequence[str], within_s: float, body: bytes) -> None:
-    """Have ``argv`` take ``body``.
+    """Deliver ``body`` by running ``argv`` with it on stdin.
 
     Raises:
-        NotTaken: it failed; what it had done by then, nobody knows.
+        NotTaken: The command failed. It may have acted on the notification before failing.
     """
     try:
         why = await run_with(argv, body, within_s)
@@ -58,14 +58,14 @@ async def hand_to(argv: Sequence[str], within_s: float, body: bytes) -> None:
 
 
 class OwnCommand:
-    """Runs one command for each letter."""
+    """Channel that runs a command for each notification."""
 
     def __init__(self, argv: Sequence[str], clock: Clock) -> None:
-        """Run ``argv``."""
+        """Use ``argv`` as the command to run."""
         self._argv = argv
         self._clock = clock
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken, as ``hand_to`` does."""
+        """Run the command with ``letter`` as JSON on stdin. Raise ``NotTaken`` if it fails."""
         await hand_to(self._argv, WITHIN_S, body_of(letter, self._clock.unix_ms()))
         return {}

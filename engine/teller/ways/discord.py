@@ -1,4 +1,4 @@
-"""Discord by its web API: one message, changed where it stands, and replies to it for what makes a sound."""
+"""Notification channel for Discord: one message edited in place, and replies to alert people."""
 
 import hashlib
 import re
@@ -21,11 +21,11 @@ from engine.teller.ways.chat import MARKS, NOTE, buttons_of
 
 MAX_TEXT = 2_000
 MOST_WORDS = 600
-"""Characters of one line."""
+"""Maximum length of one line of a message."""
 MAX_VALUES = 100_000
-"""Of an answer: a hundred messages have some ten thousand."""
+"""Maximum number of JSON values in a response. A list of 100 messages has about 10,000."""
 AGENT = "DiscordBot (incident-commander, 1)"
-"""Discord refuses programs that do not say what they are in this form."""
+"""Discord rejects clients whose User-Agent does not have this format."""
 NO_PREVIEWS, SILENT = 1 << 2, 1 << 12
 UNKNOWN_MESSAGE = 10_008
 MAX_NONCE = 25
@@ -43,15 +43,15 @@ _MARKUP = re.compile(r"([\\*_~`|<>\[\]@#])|:(?=//)|(?i:(?<=discord)|(?<=discorda
 
 
 def escape(text: str) -> str:
-    """``text`` so that nothing in it calls anybody, is a link or is set in bold by its writer."""
+    """Escape ``text`` so that it cannot contain mentions, links or formatting."""
     return _MARKUP.sub(lambda it: f"\\{it[0]}", text)
 
 
 def shown(message: Message, zone: tzinfo | None) -> dict[str, object]:
-    """A message as Discord takes it."""
+    """Render ``message`` as a Discord message payload."""
     lines = [_first(message, bold=True)]
     lines += [
-        # Of all that looks like a link only our own is one.
+        # Only the link to the incident's web page stays clickable.
         f"**{escape(it.label)}** " + (it.words if it.words == message.url else _escaped_lines(it))
         for it in lines_of(message, zone)
     ]
@@ -76,10 +76,10 @@ def _first(message: Message, *, bold: bool) -> str:
 
 
 class Refused(NotTaken):
-    """Discord says no, and by which number."""
+    """An error response from the Discord API, with Discord's error code."""
 
     def __init__(self, status: int, code: int) -> None:
-        """Find what to do about it."""
+        """Build the error message, with a suggested fix for known error codes."""
         remedy = REMEDIES.get(code, "") if status in (401, 403, 404) else ""
         unknown = status >= 500
         why = f"it refuses: {code}" if code else f"it answered {status}"
@@ -90,7 +90,7 @@ class Refused(NotTaken):
 
 
 class Discord:
-    """Posts to one channel, and changes what it posted."""
+    """Channel that posts and edits messages in one Discord channel."""
 
     def __init__(
         self,
@@ -99,7 +99,7 @@ class Discord:
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
-        """Post to the channel that ``tell`` names."""
+        """Post to the Discord channel in the settings ``tell``."""
         self._api = tell.addresses.discord.rstrip("/")
         self.channel = str(tell.discord)
         self._mention = str(tell.discord_mention)
@@ -110,11 +110,11 @@ class Discord:
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Post or edit the Discord message for ``letter`` and return its ids.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            Malformed: the token is missing.
+            NotTaken: The delivery failed or its outcome is unknown.
+            Malformed: The token is missing.
         """
         message, place = letter.message, letter.receipt.get("ts", "")
         if letter.act is Act.REPLY:
@@ -134,30 +134,30 @@ class Discord:
             try:
                 return await self._change(channel, place, body)
             except Refused as error:
-                # A channel that the settings named before may be closed to us by now.
+                # The bot may have lost access to a previously configured channel.
                 is_gone = error.code == UNKNOWN_MESSAGE or channel != self.channel
                 if error.may_have_arrived or not is_gone:
                     raise
-        # Another name for what is posted again because somebody deleted it.
+        # Use a different nonce when reposting a message that someone deleted.
         posted = await self._post(f"{message.name} {place}", body, silent=True)
-        # Discord may give back the message whose receipt was lost, as it was then.
+        # If a receipt was lost, Discord may return the earlier message with its old content.
         if letter.repeats:
             return await self._change(self.channel, posted["ts"], body)
         return posted
 
     async def mention_problem(self, name: str) -> str:
-        """Post a test page called ``name``. Return why its mention failed; empty if it worked.
+        """Post a test page with the id ``name``. Return why its mention failed, or "" if it worked.
 
         Raises:
-            NotTaken: Discord did not take it.
-            Malformed: the token is missing.
+            NotTaken: Discord did not accept the message.
+            Malformed: The token is missing.
         """
         if self._mention:
             await self._page(name, {"content": "TEST, ignore this: a page mentions you like this."})
         return self.warning
 
     async def _page(self, name: str, body: dict[str, object]) -> dict[str, str]:
-        """Post with the configured mention: a server may notify its members of mentions only."""
+        """Post with the configured mention, because a server may notify its members only of mentions."""
         mention = self._mention
         if not mention:
             return await self._post(name, body, silent=False)
@@ -177,7 +177,7 @@ class Discord:
         return {"channel": self.channel, "ts": str(posted["id"])}
 
     async def _create(self, name: str, body: dict[str, object], *, silent: bool) -> dict[str, Any]:
-        """Post it once, however often it is sent within some minutes."""
+        """Post a message with a nonce, so that Discord ignores repeats within a few minutes."""
         nonce = hashlib.sha256(name.encode()).hexdigest()[:MAX_NONCE]
         flags = NO_PREVIEWS | (SILENT if silent else 0)
         given = {**body, "flags": flags, "nonce": nonce, "enforce_nonce": True}
@@ -188,7 +188,10 @@ class Discord:
         return {"channel": channel, "ts": place}
 
     async def _find(self, name: str) -> str:
-        """Which message has our buttons whose receipt was lost; empty where none of the newest has."""
+        """Find a message whose receipt was lost among the last 100, by its buttons.
+
+        Return its id or "".
+        """
         found = await self.call("GET", f"channels/{self.channel}/messages?limit=100")
         ours = f"{NOTE}:{name}"
         for it in msgspec.convert(found["list"], list[_Posted]):
@@ -199,11 +202,11 @@ class Discord:
     async def call(
         self, method: str, path: str, body: dict[str, object] | None = None
     ) -> dict[str, Any]:
-        """What Discord answers; a list stands under ``list``.
+        """Call the Discord API and return the response. A JSON array is returned under ``list``.
 
         Raises:
-            NotTaken: it refuses, or nobody knows whether it did it.
-            Malformed: the token is missing.
+            NotTaken: The request was rejected or its outcome is unknown.
+            Malformed: The token is missing.
         """
         headers = {
             "Authorization": f"Bot {self._secrets.need('discord-bot-token')}",
@@ -216,14 +219,14 @@ class Discord:
         try:
             said = bounded_json.read(answer.body, object, MAX_VALUES)
         except Malformed:
-            said = {}  # What was done may be answered with nothing.
+            said = {}  # A successful request may have an empty body.
         found: dict[str, Any] = said if isinstance(said, dict) else {"list": said}
         if 200 <= answer.status < 300:
             return found
         if answer.status == 429:
             wants_s = found.get("retry_after", 0)
             again_s = min(float(wants_s), 600.0) if isinstance(wants_s, int | float) else 0.0
-            # For old messages there is a limit of their own.
+            # Edits of old messages have a separate rate limit.
             only_this = bool(found.get("code"))
             raise NotTaken(
                 "it wants a pause", again_s=again_s or answer.again_s, only_this=only_this

@@ -1,4 +1,4 @@
-"""Clicks in Discord, by its gateway: we call Discord, so nobody needs to reach us."""
+"""Receipt of Discord button clicks over an outbound gateway connection; no open port is needed."""
 
 import asyncio
 import random
@@ -21,9 +21,9 @@ from engine.vocabulary import MAX_TEXT
 
 BEAT, IDENTIFY = 1, 2
 CLICK, FORM = 3, 5
-"""Kinds of what people do."""
+"""Discord's interaction types for a button click and a submitted form."""
 SAYS, TAKES, ASKS = 4, 6, 9
-"""Kinds of what is answered: words for him alone, nothing that shows, a form."""
+"""Discord's interaction response types: a message, a silent acknowledgement and a modal form."""
 ONLY_HIM = 1 << 6
 MAX_MESSAGE_BYTES, MAX_VALUES = 4 << 20, 200_000
 WRONG_TOKEN = 4_004
@@ -32,7 +32,7 @@ log = structlog.get_logger()
 
 
 class DiscordClicks(Ear):
-    """Hears who clicked what below our messages."""
+    """Listener for button clicks and notes on the notifier's Discord messages."""
 
     name = "Discord"
 
@@ -43,7 +43,7 @@ class DiscordClicks(Ear):
         session: aiohttp.ClientSession,
         take: Callable[[Answer], None],
     ) -> None:
-        """Hand each answer to ``take``."""
+        """Pass each response to the callback ``take``."""
         super().__init__()
         self._discord = discord
         self._secrets = secrets
@@ -51,11 +51,11 @@ class DiscordClicks(Ear):
         self._take = take
 
     async def listen(self) -> None:
-        """Hear what comes until Discord wants a new connection."""
+        """Connect to the gateway and handle events until Discord asks for a reconnect."""
         found = await self._discord.call("GET", "gateway/bot")
         limit = found.get("session_start_limit", {})
         if not limit.get("remaining", 1):
-            # Who connects all the same loses his token.
+            # Connecting beyond the daily limit makes Discord revoke the token.
             again_s = limit.get("reset_after", 0) / 1_000
             raise NotTaken("it allows no further connection today", again_s=again_s)
         url = f"{str(found['url']).rstrip('/')}/?v=10&encoding=json"
@@ -85,13 +85,13 @@ class DiscordClicks(Ear):
                     every_s = said["d"]["heartbeat_interval"] / 1_000
                     beat_at = now() + every_s * random.random()
                     await socket.send_json({"op": IDENTIFY, "d": self._who()})
-                case 11, _:  # It heard our heart beat, …
+                case 11, _:  # Heartbeat acknowledged
                     heard = True
-                case 1, _:  # … and wants to hear it now.
+                case 1, _:  # Heartbeat requested
                     beat_at = now()
-                case 7, _:  # It wants a new connection.
+                case 7, _:  # Reconnect
                     return
-                case 9, _:  # Each further try counts towards those that it allows a day.
+                case 9, _:  # Invalid session. Each retry counts toward the daily connection limit.
                     raise NotTaken("it does not take the connection")
                 case 0, "READY":
                     self.why = ""
@@ -101,14 +101,14 @@ class DiscordClicks(Ear):
                     pass
 
     def _who(self) -> dict[str, object]:
-        # Clicks come to whoever is there; nothing else is asked for.
+        # Interactions arrive without any intents, so none are requested.
         names = {"os": "linux", "browser": "incident-commander", "device": "incident-commander"}
         return {"token": self._secrets.need("discord-bot-token"), "intents": 0, "properties": names}
 
     async def _heard(self, it: dict[str, Any]) -> None:
         try:
             action, _, message = str(it["data"]["custom_id"]).partition(":")
-            # Whoever sees the channel may answer: who that is, its permissions say.
+            # Anyone who can see the channel may respond; the channel's permissions control access.
             user = it.get("member", {}).get("user", {})
             if str(it["channel_id"]) != self._discord.channel or not user or user.get("bot"):
                 words = "Answer in the incidents' channel."
@@ -133,25 +133,28 @@ class DiscordClicks(Ear):
     async def _reply(
         self, it: dict[str, Any], kind: int, data: dict[str, object] | None = None
     ) -> None:
-        """Within three seconds, or the person sees an error."""
+        """Respond to an interaction.
+
+        The user sees an error unless this happens within three seconds.
+        """
         body: dict[str, object] = {"type": kind, **({"data": data} if data else {})}
         await self._discord.call("POST", f"interactions/{it['id']}/{it['token']}/callback", body)
 
 
 def _ended(code: int | None) -> NotTaken | Malformed:
-    """Why Discord ends the connection."""
+    """Return the exception for the gateway's close ``code``."""
     if code == WRONG_TOKEN:
         return Malformed("discord-bot-token: Discord does not know it; write a new one")
     return NotTaken(f"Discord ends the connection ({code})")
 
 
 def _written(data: dict[str, Any]) -> str:
-    """What stands in the window."""
+    """Return the text that the user entered in the note form."""
     return str(data["components"][0]["components"][0]["value"])
 
 
 def _form(message: str) -> dict[str, object]:
-    """A window for a note."""
+    """Return the modal form for writing a note."""
     field = {
         "type": 4,
         "custom_id": NOTE,

@@ -1,4 +1,7 @@
-"""``[handover]`` of the policy as ways of the teller: each alarm once, in a form of its own, and never its end."""
+"""Notification channels for the policy's ``[handover]`` table.
+
+Each alarm is sent once, in its own JSON format, and no resolution is sent.
+"""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -15,11 +18,11 @@ from engine.teller.ways.command import hand_to
 
 COMMAND, WEBHOOK = "handover command", "handover webhook"
 ABOUT = "about"
-"""In a receipt: the key of the trouble that the alarm belongs to."""
+"""The receipt field that holds the key of the incident or alarm."""
 
 
 def handover_ways(handover: Handover, clock: Clock) -> dict[str, Way]:
-    """Those that ``handover`` names, by their names."""
+    """Return the channels that ``handover`` configures, by name."""
     within_s, ways = handover.within_ms / 1_000, dict[str, Way]()
     if handover.command:
         ways[COMMAND] = _Alarms(partial(hand_to, handover.command, within_s), clock)
@@ -41,14 +44,14 @@ class _Alarms:
         try:
             await self._deliver(body)
         except NotTaken as error:
-            error.only_this = True  # An alarm that is refused holds up no other.
+            error.only_this = True  # A rejected alarm must not delay other alarms.
             raise
         return {ABOUT: alarm.incident or alarm.id}
 
 
 async def _post(url: str, within_s: float, body: bytes) -> None:
     headers = {"Content-Type": "application/json"}
-    # A session of its own: the receiver gets no cookie back, and a new connection each time.
+    # Use a new session each time, so that no cookies or connections are reused.
     async with aiohttp.ClientSession() as session:
         post = partial(ask, session, "POST", url, headers=headers, body=body)
         answer = await post(within_s=within_s, status_only=True, as_written=True)
@@ -59,11 +62,11 @@ async def _post(url: str, within_s: float, body: bytes) -> None:
 class _Recorded(msgspec.Struct):
     id: str
     outcome: str
-    """Empty when it arrived."""
+    """The delivery error, or empty if the alarm was delivered."""
 
 
 def told_before(record: Path) -> frozenset[str]:
-    """The alarms that arrived, by the ``handover.jsonl`` that an earlier release has left."""
+    """Return the ids of the delivered alarms in an earlier release's ``handover.jsonl``."""
     try:
         lines = record.read_bytes().splitlines()
     except OSError:
@@ -73,6 +76,6 @@ def told_before(record: Path) -> frozenset[str]:
         try:
             recorded = msgspec.json.decode(line, type=_Recorded)
         except ValueError:
-            continue  # A torn line was never written.
+            continue  # Treat a partially written line as absent.
         outcomes[recorded.id] = recorded.outcome
     return frozenset(name for name, outcome in outcomes.items() if not outcome)

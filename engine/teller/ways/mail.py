@@ -1,4 +1,4 @@
-"""Mail: one thread for one message, over a connection whose certificate was checked."""
+"""Notification channel for email, with one thread per notification and verified TLS."""
 
 import asyncio
 import contextlib
@@ -21,20 +21,20 @@ from engine.teller.settings import Smtp
 from engine.teller.way import Letter, NotTaken
 
 WITHIN_S = 20.0
-"""Of each step of the conversation."""
+"""Timeout for each step of the SMTP conversation."""
 NO_SUCH_ADDRESS = frozenset({550, 551, 553})
 MOST_SAID = 160
-"""Characters of a server's reason that are passed on."""
+"""Maximum number of characters of a server's error text that are reported."""
 _FULL_NAME = re.compile(
     r"(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]*[a-z0-9]", re.IGNORECASE
 )
 
 
 def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None) -> EmailMessage:
-    """The mail that says ``letter``.
+    """Build the email for ``letter``.
 
     Raises:
-        Malformed: an address is none.
+        Malformed: An email address is invalid.
     """
     message, mail = letter.message, EmailMessage()
     try:
@@ -43,14 +43,14 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
     except (ValueError, IndexError) as error:
         raise Malformed(f"mail: {plain(str(error))}; write addresses as name@example.com") from None
     domain = sender.rpartition("@")[2]
-    # Some mail programs put a thread together by its headers, others by its subject.
+    # Some mail clients build threads from the headers, others from the subject.
     continues = not _starts_thread(letter)
     first = letter.receipt.get("subject") if continues else None
     mail["Subject"] = f"Re: {first}" if first else message.subject()
     mail["Message-ID"] = f"<{letter.id}@{domain}>"
     thread = letter.receipt.get("thread")
     if continues and thread:
-        # All of them name the first one, or some programs nest them.
+        # Every reply refers to the first email, because some clients would otherwise nest them.
         mail["In-Reply-To"] = mail["References"] = f"<{thread}@{domain}>"
     mail["Date"] = format_datetime(localtime())
     mail["Auto-Submitted"] = "auto-generated"
@@ -62,16 +62,16 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
 
 
 def _starts_thread(letter: Letter) -> bool:
-    """Check whether the mail needs its own subject: a new incident or cause must not have the old one."""
+    """Check whether the email starts a new thread, as a new incident or cause needs its own subject."""
     message = letter.message
     is_revised = letter.receipt.get("revision", str(message.revision)) != str(message.revision)
     return letter.act is Act.OPEN or (is_revised and not message.is_storm and not message.is_over)
 
 
 def introduced_as(host: str, address: str) -> str:
-    """What we call ourselves to a mail server: the machine's full name, or its address where it has none.
+    """Return the name to send in EHLO: the host's FQDN, or its address literal if it has none.
 
-    A bare name is neither, and servers refuse it (RFC 5321 §4.1.1.1, §4.1.3).
+    Servers reject an unqualified host name (RFC 5321 §4.1.1.1, §4.1.3).
     """
     if _FULL_NAME.fullmatch(host) and not host.lower().startswith("localhost."):
         return host
@@ -80,30 +80,30 @@ def introduced_as(host: str, address: str) -> str:
 
 
 def _said(code: int, reply: bytes | str) -> str:
-    """A server's refusal in its own words, without the addresses that it repeats."""
+    """Format an SMTP error reply, with any email addresses removed."""
     text = reply.decode(errors="replace") if isinstance(reply, bytes) else reply
     words = plain(re.sub(r"<[^>]*>:?|\S+@\S+", " ", text), MOST_SAID)
     return f"{code}: {words}" if words else str(code)
 
 
 class Mail:
-    """Sends mails by one server."""
+    """Channel that sends email through one SMTP server."""
 
     def __init__(
         self, smtp: Smtp, to: Sequence[str], secrets: Secrets, zone: tzinfo | None = None
     ) -> None:
-        """Write to all of ``to``."""
+        """Send each notification to all the addresses in ``to``."""
         self._smtp = smtp
         self._to = tuple(to)
         self._secrets = secrets
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Send ``letter`` as an email and return its thread identifiers.
 
         Raises:
-            NotTaken: the server did not take it for anybody, or nobody knows.
-            Malformed: a secret or an address is wrong.
+            NotTaken: The server accepted it for no recipient, or the outcome is unknown.
+            Malformed: A secret or an address is invalid.
         """
         mail = mail_of(letter, self._smtp.sender or self._to[0], self._to, self._zone)
         refused = await asyncio.to_thread(self._send_now, mail)
@@ -115,7 +115,7 @@ class Mail:
         return {**thread, **({"refused": refused} if refused else {})}
 
     def _send_now(self, mail: EmailMessage) -> str:
-        """Who did not get it, where others did."""
+        """Send ``mail`` synchronously, and return the rejected recipients if others were accepted."""
         password = self._secrets.need("smtp-password") if self._smtp.user else ""
         sending = False
         try:
@@ -148,7 +148,7 @@ class Mail:
         except smtplib.SMTPResponseException as error:
             raise NotTaken(f"it answered {_said(error.smtp_code, error.smtp_error)}") from None
         except (smtplib.SMTPException, OSError) as error:
-            # The library's errors are errors of the system too, and have no words of that.
+            # smtplib's exceptions are OSErrors too, but have no ``strerror``.
             why = getattr(error, "strerror", "") or type(error).__name__
             words = f"it cannot be reached ({why})"
             raise NotTaken(words, may_have_arrived=sending) from None
@@ -156,7 +156,8 @@ class Mail:
     def _connect(self) -> smtplib.SMTP:
         host, _, port = self._smtp.server.rpartition(":")
         trust = ssl.create_default_context(cafile=self._smtp.authority or None)
-        # What the library takes for our name would be asked of a name server, and may take a while.
+        # Pass the host name explicitly, because smtplib's default needs a DNS lookup, which can be
+        # slow.
         me = socket.gethostname() or "localhost"
         if self._smtp.tls == "tls":
             server: smtplib.SMTP = smtplib.SMTP_SSL(
@@ -165,7 +166,7 @@ class Mail:
         else:
             server = smtplib.SMTP(host, int(port), me, timeout=WITHIN_S)
         assert server.sock is not None, "the library has connected"
-        # Nothing has been said yet: only now it is known by which address the server sees us.
+        # The local address is known only after connecting, and EHLO has not been sent yet.
         server.local_hostname = introduced_as(me, server.sock.getsockname()[0])
         if self._smtp.tls == "starttls":
             try:

@@ -1,4 +1,4 @@
-"""PagerDuty by its Events API v2: one alert under one name, raised, acknowledged and resolved."""
+"""Notification channel for the PagerDuty Events API v2: triggers, acknowledges and resolves alerts."""
 
 from datetime import tzinfo
 
@@ -22,21 +22,21 @@ ACTIONS = {Act.ACKNOWLEDGE: "acknowledge", Act.CLOSE: "resolve"}
 
 
 def key_of(letter: Letter) -> str:
-    """Under which name the alert stands, or is to stand."""
+    """Return the PagerDuty dedup key to use for ``letter``."""
     key = letter.receipt.get("key", letter.message.name)
     if letter.act is not Act.AGAIN:
         return key
-    # Who acknowledged an alert is not called again under its name. However often this is sent, it is the same.
+    # An acknowledged alert does not page again, so derive a new key. It is the same on every retry.
     name, _, times = key.partition("/")
     return f"{name}/{int(times or 1) + 1}"
 
 
 def event_of(letter: Letter, zone: tzinfo | None) -> dict[str, object]:
-    """What PagerDuty is sent, but for the key that says to whom."""
+    """Build the PagerDuty event for ``letter``, without the routing key."""
     message = letter.message
     event: dict[str, object] = {
         "event_action": ACTIONS.get(letter.act, "trigger"),
-        # The same key joins the alert that is open: a repeat pages nobody twice.
+        # An event with the same key joins the open alert, so a retry pages nobody twice.
         "dedup_key": key_of(letter),
     }
     if letter.act in ACTIONS:
@@ -56,7 +56,7 @@ def event_of(letter: Letter, zone: tzinfo | None) -> dict[str, object]:
 
 
 class PagerDuty:
-    """Sends events with one routing key."""
+    """Channel that sends events to PagerDuty with one routing key."""
 
     def __init__(
         self,
@@ -65,22 +65,22 @@ class PagerDuty:
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
-        """Send to the region or the address that ``tell`` names."""
+        """Send to the PagerDuty region or URL in the settings ``tell``."""
         self._url = tell.addresses.pagerduty or EVENTS[tell.region]
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Send ``letter`` as a PagerDuty event and return its dedup key.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            Malformed: the routing key is missing.
+            NotTaken: The delivery failed or its outcome is unknown.
+            Malformed: The routing key is missing.
         """
         await self._send(event_of(letter, self._zone))
         if letter.act is Act.AGAIN:
-            # One incident is one alert, and this one is said to be over in its place.
+            # Resolve the replaced alert, so that the incident has only one open alert.
             before = letter.receipt.get("key", letter.message.name)
             await self._send({"event_action": "resolve", "dedup_key": before})
         return {"key": key_of(letter)}

@@ -1,4 +1,4 @@
-"""Who acknowledged or noted in PagerDuty: asked again and again, so that nobody needs to reach us."""
+"""Polling of PagerDuty for acknowledgements and notes, so that no open port is needed."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -17,10 +17,10 @@ from engine.teller.way import NotTaken
 
 APIS = {"us": "https://api.pagerduty.com", "eu": "https://api.eu.pagerduty.com"}
 EVERY_S = 15.0
-"""For each alert that stands; the service allows 960 questions a minute."""
+"""Polling interval for each open alert. PagerDuty allows 960 requests per minute."""
 AFTER_FAILURE_S = 60.0
 MAX_VALUES = 100_000
-"""Of an answer: a page of a hundred incidents has 30,000."""
+"""Maximum number of JSON values in a response. A page of 100 incidents has 30,000."""
 OPEN = ("triggered", "acknowledged")
 PEOPLE = ("user", "user_reference")
 
@@ -28,7 +28,10 @@ log = structlog.get_logger()
 
 
 class _Reference(msgspec.Struct, frozen=True):
-    """Whom or what PagerDuty names: an event acknowledges in the name of its service."""
+    """A PagerDuty reference to a user or a service.
+
+    Acknowledgements by event refer to the service.
+    """
 
     summary: str = ""
     type: str = ""
@@ -64,7 +67,7 @@ class _Notes(msgspec.Struct, frozen=True):
 
 
 class PagerDutyAnswers:
-    """Asks about the alerts that stand there."""
+    """Poller for people's responses to the notifier's open PagerDuty alerts."""
 
     def __init__(
         self,
@@ -74,17 +77,20 @@ class PagerDutyAnswers:
         standing: Callable[[], Mapping[str, str]],
         take: Callable[[Answer], None],
     ) -> None:
-        """Ask about the messages in ``standing()``, each with its alert's key, and hand each answer to ``take``."""
+        """Poll the alerts in ``standing()`` and pass each response to ``take``.
+
+        ``standing()`` returns the dedup key of each open notification, by name.
+        """
         self._api = (tell.addresses.pagerduty_api or APIS[tell.region]).rstrip("/")
         self._secrets = secrets
         self._session = session
         self._standing = standing
         self._take = take
         self.why = ""
-        """Why nobody can be heard; empty when somebody can."""
+        """The reason why responses cannot be received, or empty if they can."""
 
     async def run(self) -> None:
-        """Ask until cancelled."""
+        """Poll until cancelled."""
         while True:
             try:
                 for message, key in sorted(self._standing().items()):
@@ -97,19 +103,22 @@ class PagerDutyAnswers:
             await asyncio.sleep(EVERY_S)
 
     async def ask_about(self, message: str, key: str = "") -> None:
-        """Hear what people said of one message, whose alert may have a ``key`` of its own.
+        """Fetch the acknowledgements and notes for one notification.
+
+        ``key`` is the alert's dedup key if that differs from the notification's name.
 
         Raises:
-            NotTaken: the service does not say.
-            Malformed: the token is missing, or the service said something else.
+            NotTaken: The request failed.
+            Malformed: The token is missing, or the response is invalid.
         """
         body = await self._get("/incidents", {"incident_key": key or message})
         for incident in bounded_json.read(body, _Incidents, MAX_VALUES).incidents:
             if incident.status not in OPEN:
-                continue  # An earlier alert of this name: what was said of it is over.
+                continue  # Ignore responses to an earlier, resolved alert with the same key.
             for it in incident.acknowledgements:
                 who = it.acknowledger
-                # Also our own event stands here, by which PagerDuty heard who answered elsewhere.
+                # Skip the notifier's own events, which forward acknowledgements from other
+                # channels.
                 if who is not None and who.is_person:
                     name = f"pd {incident.id} {it.at}"
                     self._take(Answer(name, message, who.summary, "pagerduty"))

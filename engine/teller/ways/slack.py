@@ -1,4 +1,4 @@
-"""Slack by its web API: one message, changed where it stands, and a thread below it for what makes a sound."""
+"""Notification channel for Slack: one message edited in place, and thread replies to alert people."""
 
 import re
 from datetime import tzinfo
@@ -18,14 +18,17 @@ from engine.teller.way import Letter, NotTaken
 from engine.teller.ways.chat import MARKS, buttons_of
 
 EVENT = "incident_message"
-"""What the metadata is called by which a message is found again."""
+"""The metadata event type by which the notifier finds its messages again."""
 MAX_TEXT = 3_000
-"""Longer ones can be posted, and not changed any more."""
+"""Maximum length of a message's text. Slack can post longer messages but cannot edit them."""
 MAX_HEADER = 150
 MAX_VALUES = 100_000
-"""Of an answer: a thousand channels have 60,000."""
+"""Maximum number of JSON values in a response. A list of 1,000 channels has 60,000."""
 PAGE, MOST_PAGES = 100, 20
-"""Messages among which a lost one is looked for: a thread begins with its oldest, a channel with its newest."""
+"""Page size and page limit when searching for a message whose receipt was lost.
+
+Threads are listed oldest first, channels newest first.
+"""
 REMEDIES = {
     "not_in_channel": "in that channel: /invite @ and the name of your app",
     "channel_not_found": "look at the channel's name; a private one needs: /invite @ and your app",
@@ -37,22 +40,22 @@ REMEDIES = {
     "account_inactive": "install the app anew",
 }
 UNKNOWN = frozenset({"internal_error", "fatal_error", "service_unavailable", "request_timeout"})
-"""After these it may have posted all the same."""
+"""Slack error codes after which the message may have been posted anyway."""
 MAX_LOG_LINE = 600
 CLOSED = frozenset({"edit_window_closed", "cant_update_message"})
 
 
 def escape(text: str) -> str:
-    """``text`` so that nothing in it calls a channel, names a person or is a link."""
+    """Escape ``text`` so that it cannot contain mentions or links."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
 def shown(message: Message, zone: tzinfo | None, *, buttons: bool) -> dict[str, object]:
-    """A message as Slack takes it: blocks for its own screens, a text for what only shows texts."""
+    """Render ``message`` as Slack blocks, with a plain-text fallback."""
     headline = f"{MARKS[message.stage]} {message.headline()}"
     lines = [f"*{escape(it.label)}* {_words(it, message)}" for it in lines_of(message, zone)]
     if len(headline) > MAX_HEADER:
-        # What to do stands at its end, and would be cut off.
+        # The next step is at the end of the headline, where it would be truncated.
         lines.insert(0, f"*{escape(plain(message.status))}*")
     text = "\n".join(lines)
     while len(text) > MAX_TEXT:
@@ -61,7 +64,7 @@ def shown(message: Message, zone: tzinfo | None, *, buttons: bool) -> dict[str, 
     header = {"type": "plain_text", "text": _cut(headline, MAX_HEADER), "emoji": True}
     blocks: list[dict[str, object]] = [{"type": "header", "text": header}]
     if text:
-        # Verbatim: a name that looks like a link or like somebody stays a name.
+        # ``verbatim`` stops Slack from turning names into links or mentions.
         section = {"type": "mrkdwn", "text": text, "verbatim": True}
         blocks.append({"type": "section", "text": section})
     if buttons and (offered := buttons_of(message)):
@@ -71,16 +74,20 @@ def shown(message: Message, zone: tzinfo | None, *, buttons: bool) -> dict[str, 
 
 
 def _words(it: Fact, message: Message) -> str:
-    """Of all that looks like a link only our own is one."""
+    """Format a field's value for Slack.
+
+    Only the link to the incident's web page stays clickable.
+    """
     if it.is_log_text:
-        # Slack has no escape for * and _, but ignores them in code. A backtick could end the code.
+        # Slack cannot escape * and _, but ignores them in a code block. A backtick could end the
+        # block.
         text = "\n".join(text_lines(it, MAX_LOG_LINE)).replace("`", "'")
         return f"```{escape(text)}```"
     return f"<{message.url}>" if message.url and it.words == message.url else escape(it.words)
 
 
 def _known_as(name: str) -> dict[str, object]:
-    """By what a message is found again; and what looks like a link or a person in it stays text."""
+    """Return the payload fields that identify a message and disable automatic links and mentions."""
     payload = {"event_type": EVENT, "event_payload": {"name": name}}
     return {"metadata": payload, "parse": "none"}
 
@@ -95,7 +102,7 @@ def _cut(text: str, most: int) -> str:
 
 
 class Slack:
-    """Posts to one channel, and changes what it posted."""
+    """Channel that posts and edits messages in one Slack channel."""
 
     def __init__(
         self,
@@ -105,7 +112,10 @@ class Slack:
         zone: tzinfo | None = None,
         channel_id: str = "",
     ) -> None:
-        """Post to the channel that ``tell`` names; ``channel_id`` is what Slack called it, where known."""
+        """Post to the Slack channel in the settings ``tell``.
+
+        ``channel_id`` is its id, if known.
+        """
         self._api = tell.addresses.slack
         self._channel = tell.slack
         self._id = channel_id
@@ -114,11 +124,11 @@ class Slack:
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Post or edit the Slack message for ``letter`` and return its ids.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            Malformed: the token is missing.
+            NotTaken: The delivery failed or its outcome is unknown.
+            Malformed: The token is missing.
         """
         if letter.act is Act.REPLY:
             return await self._reply(letter)
@@ -152,7 +162,7 @@ class Slack:
     async def _below(self, letter: Letter, place: dict[str, str]) -> dict[str, str]:
         message = letter.message
         text: dict[str, object] = {"text": escape(f"{MARKS[message.stage]} {message.headline()}")}
-        # It may stand in a channel that the settings named before.
+        # The thread may be in a previously configured channel.
         thread = {
             "channel": place["channel"],
             "thread_ts": place["ts"],
@@ -169,7 +179,10 @@ class Slack:
         return said if letter.act is Act.REPLY else place
 
     def _has_left(self, place: dict[str, str], error: "_Refused") -> bool:
-        """Whether what is refused is about a channel that the settings named before: it may be closed to us."""
+        """Check whether Slack rejected a request for a previously configured channel.
+
+        The app may no longer have access to that channel.
+        """
         is_former = place.get("named", self._channel) != self._channel
         return is_former and not error.may_have_arrived
 
@@ -183,7 +196,10 @@ class Slack:
         return {"channel": found, "ts": str(answer.get("ts", "")), "named": self._channel}
 
     async def _find(self, name: str, thread: str) -> dict[str, str]:
-        """Where a message stands whose receipt was lost; empty where it does not, or nobody may look."""
+        """Search for a message whose receipt was lost.
+
+        Return its ids, or an empty dict if it is not found or the app may not read the history.
+        """
         method = "conversations.replies" if thread else "conversations.history"
         try:
             channel = await self.channel_id()
@@ -204,11 +220,11 @@ class Slack:
         return {}
 
     async def channel_id(self) -> str:
-        """The channel's id: a question about what stands there takes no name.
+        """Return the Slack channel's id, which the history API requires instead of the name.
 
         Raises:
-            NotTaken: there is no such channel, or nobody may look.
-            Malformed: the token is missing.
+            NotTaken: The channel does not exist, or the app may not list it.
+            Malformed: The token is missing.
         """
         if self._id or re.fullmatch(r"[CG][A-Z0-9]{6,}", self._channel):
             return self._id or self._channel
@@ -233,10 +249,10 @@ class Slack:
         raise NotTaken("no such channel", REMEDIES["channel_not_found"])
 
     async def check(self, name: str) -> None:
-        """See whether a lost message would be found again.
+        """Verify that the message ``name`` could be found again if its receipt were lost.
 
         Raises:
-            NotTaken: it would not, so that one may stand there twice.
+            NotTaken: It could not be found, so a retry might post a duplicate.
         """
         place = await self.channel_id()
         asked = {"channel": place, "limit": "10", "include_all_metadata": "true"}
@@ -254,11 +270,11 @@ class Slack:
         ask_only: bool = False,
         by: str = "slack-bot-token",
     ) -> dict[str, object]:
-        """What ``method`` of the web API answers to whoever has the token ``by``.
+        """Call a Slack Web API method with the token in the secret ``by`` and return the response.
 
         Raises:
-            NotTaken: it refuses, or nobody knows whether it did it.
-            Malformed: the token is missing.
+            NotTaken: The request was rejected or its outcome is unknown.
+            Malformed: The token is missing.
         """
         headers = {"Authorization": f"Bearer {self._secrets.need(by)}"}
         url = f"{self._api.rstrip('/')}/{method}"
@@ -282,15 +298,15 @@ class _Posted(msgspec.Struct, frozen=True):
 
     @property
     def name(self) -> object:
-        """What we called it."""
+        """The notification name stored in the message's metadata."""
         return self.metadata.event_payload.get("name")
 
 
 class More(msgspec.Struct, frozen=True):
-    """What Slack says beside a page: warnings stand there, too."""
+    """The ``response_metadata`` of a paginated Slack response. Slack also puts warnings there."""
 
     next_cursor: str = ""
-    """Of the next page; empty after the last one."""
+    """The cursor of the next page, or empty on the last page."""
 
 
 class _Page(msgspec.Struct, frozen=True):
@@ -309,7 +325,7 @@ class _Channels(msgspec.Struct, frozen=True):
 
 
 class _Refused(NotTaken):
-    """Slack says no, and by which word."""
+    """An error response from the Slack API, with Slack's error code."""
 
     def __init__(self, code: str, needed: str) -> None:
         remedy = REMEDIES.get(code, "")

@@ -1,4 +1,4 @@
-"""Clicks and questions in Slack, by its Socket Mode: we call Slack, so nobody needs to reach us."""
+"""Receipt of Slack button clicks and questions over Socket Mode, so that no open port is needed."""
 
 import asyncio
 from collections.abc import Callable
@@ -19,15 +19,15 @@ from engine.teller.ways.slack import Slack
 from engine.vocabulary import MAX_TEXT
 
 RENEWED = frozenset({"warning", "refresh_requested"})
-"""Why Slack ends a socket that is to be opened anew at once."""
+"""Disconnect reasons after which the socket should be reopened immediately."""
 REFUSED = {
     "too_many_websockets": "ten connections of this app are open already; give this fleet an app of its own",
     "link_disabled": "switch Socket Mode on in the settings of your app",
 }
 SILENT_S = 90.0
-"""Slack pings every few seconds; a socket that says nothing for so long is dead."""
+"""A socket that is silent for this long is dead, since Slack pings every few seconds."""
 MAX_MESSAGE_BYTES, MAX_VALUES = 1 << 20, 20_000
-"""Of what Slack says at once: a click comes with the message below which it was made."""
+"""Size limits for one Slack event. A click event includes the whole message that was clicked."""
 
 log = structlog.get_logger()
 
@@ -35,7 +35,7 @@ Take = Callable[[Answer], None]
 
 
 class SlackClicks(Ear):
-    """Hears who clicked what below our messages."""
+    """Listener for button clicks and notes on the notifier's Slack messages."""
 
     name = "Slack"
 
@@ -46,7 +46,7 @@ class SlackClicks(Ear):
         take: Take,
         ask: Callable[[dict[str, Any]], None] = lambda _: None,
     ) -> None:
-        """Hand each answer to ``take``, and whatever else Slack tells of to ``ask``."""
+        """Pass each response to ``take``, and other Slack events, such as mentions, to ``ask``."""
         super().__init__()
         self._slack = slack
         self._session = session
@@ -54,7 +54,7 @@ class SlackClicks(Ear):
         self._ask = ask
 
     async def listen(self) -> None:
-        """Hear what comes until Slack wants a new connection, as it does every few hours."""
+        """Connect and handle events until Slack asks for a reconnect, which it does every few hours."""
         opened = await self._slack.call("apps.connections.open", {}, by="slack-app-token")
         now = asyncio.get_running_loop().time
         began = now()
@@ -64,13 +64,16 @@ class SlackClicks(Ear):
             raise NotTaken(why, REFUSED.get(ended, ""))
 
     async def _attend(self, url: str) -> str:
-        """Hear what comes until the socket ends; why Slack ended it, or nothing where it does not say."""
+        """Handle events until the socket closes.
+
+        Return Slack's disconnect reason, or "" if none.
+        """
         async with self._session.ws_connect(
             url,
             heartbeat=10.0,
             max_msg_size=MAX_MESSAGE_BYTES,
             proxy=proxy_of(url),
-            # Until the old one is closed, nobody hears what is clicked.
+            # Close quickly, because clicks are not received until the old socket is closed.
             timeout=aiohttp.ClientWSTimeout(ws_close=1.0),  # pyright: ignore[reportCallIssue]
         ) as socket:
             while True:
@@ -82,7 +85,8 @@ class SlackClicks(Ear):
                     return plain(str(said.get("reason", "")), 40)
                 self.why = ""
                 if id_ := said.get("envelope_id"):
-                    # Within three seconds, or Slack says it again and shows the person an error.
+                    # Acknowledge within three seconds, or Slack resends the event and shows the
+                    # user an error.
                     await socket.send_json({"envelope_id": id_})
                     payload = said.get("payload") or {}
                     if said.get("type") == "events_api":
@@ -115,7 +119,7 @@ class SlackClicks(Ear):
 
 
 def _form(message: str) -> dict[str, object]:
-    """A window for a note."""
+    """Return the modal form for writing a note."""
     field = {
         "type": "plain_text_input",
         "action_id": NOTE,

@@ -1,7 +1,8 @@
-"""Questions that people ask in the incidents' channel, answered below them.
+"""Answering of questions asked in the Slack incident channel, as thread replies.
 
-Whoever writes ``@app why is checkout slow?`` there gets what ``main.py ask`` answers: at once in our own words, then
-in a model's, where one writes. In the thread of an incident it is that incident which is meant.
+A message such as ``@app why is checkout slow?`` gets the answer of ``main.py ask``: the built-in
+answer at once, then the LLM's if one is configured. A question in an incident's thread refers to
+that incident.
 """
 
 import asyncio
@@ -24,10 +25,13 @@ from engine.teller.ways.slack_reply import refusal, shown
 
 MOST_WAITING = 8
 MOST_ASKED = 10
-"""By one person within ``SPAN_MS``."""
+"""Maximum number of questions per person within ``SPAN_MS``."""
 SPAN_MS = 600_000
 KNOWN_MS = 600_000
-"""So long the list of the channel's members counts; who is not on it is looked for anew after ``LOOK_AGAIN_MS``."""
+"""How long the channel's member list is cached.
+
+For a user who is not on it, the list is refreshed after ``LOOK_AGAIN_MS``.
+"""
 LOOK_AGAIN_MS = 30_000
 MOST_PAGES = 20
 MOST_QUESTION = 2_000
@@ -38,28 +42,28 @@ log = structlog.get_logger()
 
 
 class Asked(msgspec.Struct, frozen=True):
-    """One question."""
+    """A question that a user asked the app in Slack."""
 
     id: str
     person: str
     channel: str
     text: str
     thread: str
-    """Below which message it is answered: the thread that it stands in, or itself."""
+    """The thread to answer in: the one containing the question, or else the question's own message."""
     is_stranger: bool = False
-    """Whether somebody of another company asks, in a channel that is shared with it."""
+    """Whether the user belongs to another organization in a shared channel."""
 
 
 class Answering(Protocol):
-    """Who knows the answers."""
+    """A callable that answers questions."""
 
     def __call__(self, text: str, *, by_model: bool = False) -> Awaitable[Reply]:
-        """The answer to ``text``; raises ``Malformed`` with the reason where there is none."""
+        """Return the answer to ``text``, or raise ``Malformed`` with the reason if there is none."""
         ...
 
 
 def asked_in(payload: dict[str, Any]) -> Asked | None:
-    """The question in what Slack tells; None where it tells of something else, or a program asks."""
+    """Return the question in a Slack event, or None for other events and for messages from bots."""
     try:
         event = payload["event"]
         if event["type"] != "app_mention" or event.get("bot_id") or event.get("subtype"):
@@ -79,13 +83,13 @@ def asked_in(payload: dict[str, Any]) -> Asked | None:
 
 
 def _as_typed(text: str) -> str:
-    """A message without whom it calls, as somebody typed it."""
+    """Return a Slack message as the user typed it, without mentions and link markup."""
     words = _LINK.sub(lambda it: it[1] or it[2] or "", _CALLED.sub(" ", text))
     return plain(html.unescape(words), MOST_QUESTION)
 
 
 class Questions:
-    """Answers one question after the other."""
+    """Queue and worker that answer Slack questions one at a time."""
 
     def __init__(
         self,
@@ -95,14 +99,15 @@ class Questions:
         has_model: Callable[[], bool],
         clock: Clock,
     ) -> None:
-        """Answer what is asked in the channel of ``slack``.
+        """Answer the questions asked in the channel of ``slack``.
 
         Args:
-            slack: where the answers are written.
-            answer: who knows them.
-            incident_at: the number of the incident that a message of ours is about; empty for others.
-            has_model: whether a model writes, too.
-            clock: by which questions are counted.
+            slack: The Slack channel to post answers to.
+            answer: The function that produces answers.
+            incident_at: Function that returns the incident number for one of the notifier's
+                messages, or "" for other messages.
+            has_model: Function that checks whether an LLM is available.
+            clock: The clock used for rate limiting.
         """
         self._slack = slack
         self._answer = answer
@@ -115,10 +120,10 @@ class Questions:
         self._members: frozenset[str] = frozenset()
         self._looked_ms = 0
         self.why = ""
-        """Why nobody can be answered; empty when somebody can."""
+        """The reason why questions cannot be answered, or empty if they can."""
 
     def take(self, payload: dict[str, Any]) -> None:
-        """Take what Slack tells; what is no question, was heard before or is too much is left out."""
+        """Queue the question in a Slack event, ignoring duplicates and those over the limits."""
         asked = asked_in(payload)
         if asked is None or asked.id in self._heard:
             return
@@ -143,7 +148,7 @@ class Questions:
         return self._clock.monotonic_ns() // 1_000_000
 
     async def run(self) -> None:
-        """Answer until cancelled."""
+        """Answer queued questions until cancelled."""
         while True:
             asked = await self._waiting.get()
             try:
@@ -177,10 +182,10 @@ class Questions:
             stands = {"channel": asked.channel, "ts": str(posted.get("ts", ""))}
             await self._slack.call("chat.update", {**stands, **shown(written)})
 
-    # --- who may ask --------------------------------------------------------------------------------
+    # --- access control ---------------------------------------------------------------------------
 
     async def _is_member(self, asked: Asked) -> bool:
-        """Whether it is asked in the incidents' channel, by somebody who is in it."""
+        """Check whether the question was asked in the incident channel by one of its members."""
         channel = await self._slack.channel_id()
         if asked.channel != channel:
             return False

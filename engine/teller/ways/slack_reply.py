@@ -1,4 +1,4 @@
-"""An answer as Slack takes it: rich text, in which nothing is a link, calls anybody or is set in bold by its writer (pure)."""
+"""Rendering of an answer as Slack rich text, with no links, mentions or injected markup. No I/O."""
 
 from collections.abc import Iterable, Iterator
 
@@ -8,7 +8,7 @@ from engine.teller.message import plain
 from engine.teller.ways.slack import MAX_TEXT, escape
 
 MOST_WORDS = 600
-"""Characters of one statement."""
+"""Maximum length of one statement."""
 HOW = "A name in brackets opens what it stands for: write it to me."
 _QUIET = {"parse": "none", "unfurl_links": False, "unfurl_media": False}
 
@@ -16,7 +16,7 @@ Element = dict[str, object]
 
 
 def shown(reply: Reply) -> dict[str, object]:
-    """``reply`` with a text for what shows only texts; what has no room is counted."""
+    """Render ``reply`` with a plain-text fallback. Statements that do not fit are only counted."""
     room = [MAX_TEXT]
     lead = [_text(f"▲ {_safe(mark)}\n") for mark in reply.marks]
     for said in reply.lead:
@@ -41,7 +41,7 @@ def shown(reply: Reply) -> dict[str, object]:
 
 
 def refusal(why: str) -> dict[str, object]:
-    """Why there is no answer."""
+    """Render the reason why a question could not be answered."""
     return {"text": escape(_safe(why)), **_QUIET}
 
 
@@ -59,7 +59,7 @@ def _all(reply: Reply) -> Iterable[Said]:
 
 
 def _named_once(statements: Iterable[Said]) -> Iterator[Said]:
-    """Each; what rests on the same as the one before does not say so again."""
+    """Yield the statements, omitting evidence ids that repeat those of the previous one."""
     before: tuple[str, ...] = ()
     for it in statements:
         yield it if it.evidence != before else Said(it.text)
@@ -67,7 +67,7 @@ def _named_once(statements: Iterable[Said]) -> Iterator[Said]:
 
 
 def _said(said: Said, room: list[int]) -> list[Element]:
-    """A statement with the names of its evidence; nothing once there is no ``room`` left."""
+    """Render a statement with its evidence ids, or nothing if it exceeds the remaining ``room``."""
     text, names = _safe(said.text), ", ".join(map(_safe, said.evidence))
     room[0] -= len(text) + len(names)
     if room[0] < 0:

@@ -1,4 +1,4 @@
-"""Microsoft Teams by a workflow's webhook: an Adaptive Card for each letter."""
+"""Notification channel for Microsoft Teams, which posts Adaptive Cards to a workflow's webhook."""
 
 import re
 from datetime import tzinfo
@@ -14,18 +14,18 @@ from engine.teller.settings import check_url
 from engine.teller.way import Letter, NotTaken
 
 MAX_BYTES = 24_000
-"""Teams takes about 28 KB, and adds some of its own."""
+"""Maximum size of a card. Teams accepts about 28 KB, including data that it adds itself."""
 MOST_WORDS = 600
 CARD = "application/vnd.microsoft.card.adaptive"
 UNCONFIRMED = (
     "Teams accepts a card before its workflow runs, and does not report whether it was posted"
 )
 _CONNECTOR_FAILURE = re.compile(rb"endpoint returned HTTP error (\d{3})")
-"""An Office 365 connector answers 200 and names the failure in the body."""
+"""Matches the error text of an Office 365 connector, which reports failures with status 200."""
 
 
 def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> bytes:
-    """A message as a workflow takes it: in runs of text nothing is markup."""
+    """Render ``message`` as an Adaptive Card, using text runs so that nothing is parsed as markup."""
     lines = [_line((message.headline(), True), size="Medium")]
     if again:
         lines.append(_line(("It may have come before.", False)))
@@ -64,22 +64,22 @@ def _card(lines: list[dict[str, object]], url: str) -> bytes:
 
 
 class Teams:
-    """Posts each letter by one workflow."""
+    """Channel that posts each notification to one Teams workflow."""
 
     def __init__(
         self, secrets: Secrets, session: aiohttp.ClientSession, zone: tzinfo | None = None
     ) -> None:
-        """Post to the secret ``teams-webhook-url``."""
+        """Post to the URL in the secret ``teams-webhook-url``."""
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Hand ``letter`` to the workflow. A later step of the workflow may still fail.
+        """Send ``letter`` to the workflow. A later step of the workflow may still fail.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            Malformed: the address is missing or wrong.
+            NotTaken: The delivery failed or its outcome is unknown.
+            Malformed: The webhook URL is missing or invalid.
         """
         url = self._secrets.need("teams-webhook-url")
         try:

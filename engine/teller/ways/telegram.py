@@ -1,4 +1,4 @@
-"""Telegram by its Bot API: one message, changed where it stands, and replies to it for what makes a sound."""
+"""Notification channel for Telegram: one message edited in place, and replies to alert people."""
 
 import re
 from collections.abc import Iterable
@@ -20,17 +20,17 @@ from engine.teller.way import Letter, NotTaken
 from engine.teller.ways.chat import MARKS, buttons_of
 
 MAX_TEXT = 4_096
-"""In the units of UTF-16, by which Telegram counts."""
+"""Maximum length of a message in UTF-16 code units, which is how Telegram counts."""
 MAX_ENTITIES = 100
 MOST_WORDS = 600
-"""Characters of one line."""
+"""Maximum length of one line of a message."""
 MAX_VALUES = 50_000
-"""Of an answer: a hundred updates have some thousands."""
+"""Maximum number of JSON values in a response. A list of 100 updates has a few thousand."""
 LINK = "link"
-"""What Telegram finds by itself, and shall."""
+"""Style for a URL that Telegram should turn into a link."""
 AGAIN = "It may stand here twice: the first answer of Telegram was lost."
 _LIVE = re.compile(r"(?<!\w)[@#$/]\w|\w@\w|\w\.[^\W\d_]|\+\d")
-"""What Telegram would make a link, a command, or somebody's name that calls him."""
+"""Matches text that Telegram would turn into a link, a command or a mention."""
 _TOKEN = re.compile(r"[0-9]+:[A-Za-z0-9_-]+")
 _REMEDIES = (
     ("chat not found", "add the bot to that chat, and look at its id"),
@@ -46,12 +46,12 @@ _REMEDIES = (
 )
 MAKE_ADMIN = "Make the bot an administrator of the chat."
 SUPERGROUP_OFFSET = 10**12
-"""The Bot API's id of a supergroup or channel is minus the sum of this and its own id."""
+"""The Bot API id of a supergroup or channel is the negative of this offset plus its own id."""
 _GONE = ("message to edit not found", "message can't be edited", "message_id_invalid")
 
 
 def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> dict[str, object]:
-    """A message as Telegram takes it: what it would bring to life stands as code, and stays text."""
+    """Render ``message`` for Telegram. Text that would become a link or mention is set as code."""
     lines = [[(f"{MARKS[message.stage]} ", ""), (message.headline(), "bold")]]
     lines += [
         [
@@ -70,7 +70,10 @@ def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> dict
 
 
 def _style(it: Fact, message: Message) -> str:
-    """Of all that looks like a link only our own is one."""
+    """Return the style of a field's value.
+
+    Only the link to the incident's web page stays clickable.
+    """
     if it.is_log_text:
         return "code"
     return LINK if message.url and it.words == message.url else ""
@@ -102,10 +105,10 @@ def _keyboard(message: Message) -> dict[str, object]:
 
 
 class Refused(NotTaken):
-    """Telegram says no, and in which words."""
+    """An error response from the Telegram Bot API, with Telegram's description."""
 
     def __init__(self, status: int, said: str) -> None:
-        """Find what to do about it."""
+        """Build the error message, with a suggested fix for known errors."""
         words = said.lower()
         remedy = next((it for sign, it in _REMEDIES if sign in words), "")
         unknown = status >= 500
@@ -119,7 +122,7 @@ class Refused(NotTaken):
 
 
 class Telegram:
-    """Posts to one chat, and changes what it posted."""
+    """Channel that posts and edits messages in one Telegram chat."""
 
     def __init__(
         self,
@@ -128,7 +131,7 @@ class Telegram:
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
-        """Post to the chat that ``tell`` names."""
+        """Post to the Telegram chat in the settings ``tell``."""
         self._api = tell.addresses.telegram.rstrip("/")
         self.chat = str(tell.telegram)
         self._secrets = secrets
@@ -136,18 +139,18 @@ class Telegram:
         self._zone = zone
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Post or edit the Telegram message for ``letter`` and return its ids.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            Malformed: the token is missing.
+            NotTaken: The delivery failed or its outcome is unknown.
+            Malformed: The token is missing.
         """
         message = letter.message
         if letter.act is Act.REPLY:
             line = [(f"{MARKS[message.stage]} ", ""), (message.headline(), "")]
             text, entities = _written([line])
             below: dict[str, object] = {"text": text, "entities": entities}
-            # In a chat that the settings name since, another message has that number.
+            # If the configured chat has changed, the same id belongs to a different message there.
             if letter.receipt["channel"] in (self.chat, _as_supergroup(self.chat)):
                 root = int(letter.receipt["ts"])
                 below["reply_parameters"] = {
@@ -155,7 +158,7 @@ class Telegram:
                     "allow_sending_without_reply": True,
                 }
             return await self._post(below, silent=not message.is_open_page)
-        # Nobody can look there for a message whose receipt was lost.
+        # Telegram bots cannot search for a message whose receipt was lost.
         again = letter.repeats and not letter.receipt
         body = shown(message, self._zone, again=again)
         if letter.receipt:
@@ -168,7 +171,7 @@ class Telegram:
             except Refused as error:
                 if "message is not modified" in error.words:
                     return letter.receipt
-                # A chat that the settings named before may be closed to us by now.
+                # The bot may have lost access to a previously configured chat.
                 is_gone = any(it in error.words for it in _GONE) or not self.is_configured(
                     {"id": place["chat_id"]}
                 )
@@ -176,21 +179,21 @@ class Telegram:
                     raise
             else:
                 return letter.receipt
-        # What makes the sound is the reply to it.
+        # Post silently; the reply to this message alerts people.
         return await self._post(body, silent=True)
 
     def is_configured(self, chat: dict[str, Any]) -> bool:
-        """Check whether Telegram's object ``chat`` is the chat that the settings name."""
+        """Check whether the Telegram chat object ``chat`` is the configured chat."""
         if str(chat["id"]) in (self.chat, _as_supergroup(self.chat)):
             return True
         return self.chat.lower() == f"@{chat.get('username', '')}".lower()
 
     async def answer_problem(self) -> str:
-        """Return why members may be unable to acknowledge in the chat; empty if they can.
+        """Return why members may be unable to acknowledge in the chat, or "" if they can.
 
         Raises:
-            NotTaken: Telegram did not answer.
-            Malformed: the token is missing.
+            NotTaken: Telegram did not respond.
+            Malformed: The token is missing.
         """
         chat = await self.call("getChat", {"chat_id": self.chat})
         if chat.get("type") != "supergroup" or not chat.get("username"):
@@ -209,11 +212,11 @@ class Telegram:
     async def call(
         self, method: str, body: dict[str, object], within_s: float = WITHIN_S
     ) -> dict[str, Any]:
-        """What ``method`` answers; a list stands under ``result``.
+        """Call a Bot API method and return its result. A non-object is returned under ``result``.
 
         Raises:
-            NotTaken: it refuses, or nobody knows whether it did it.
-            Malformed: the token is missing or none.
+            NotTaken: The request was rejected or its outcome is unknown.
+            Malformed: The token is missing or invalid.
         """
         token = self._secrets.need("telegram-bot-token")
         if not _TOKEN.fullmatch(token):
@@ -246,14 +249,14 @@ class Telegram:
                 self.chat = full_id
                 return found
         if moved and "chat_id" in body and moved != body["chat_id"]:
-            # A group that grew has another id from then on.
+            # A group that was upgraded to a supergroup has a new id.
             self.chat = moved if body["chat_id"] == self.chat else self.chat
             return await self.call(method, {**body, "chat_id": moved}, within_s)
         raise Refused(answer.status, said.description)
 
 
 def _as_supergroup(chat: str) -> str:
-    """Return the Bot API's id for a short negative id, and any other ``chat`` unchanged."""
+    """Convert a short negative chat id to its Bot API id. Return any other ``chat`` unchanged."""
     is_short = re.fullmatch(r"-[0-9]{1,12}", chat)
     return str(int(chat) - SUPERGROUP_OFFSET) if is_short else chat
 

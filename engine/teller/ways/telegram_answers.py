@@ -1,4 +1,4 @@
-"""Clicks and notes in Telegram: we ask for them, so nobody needs to reach us."""
+"""Long polling of Telegram for button clicks and notes, so that no open port is needed."""
 
 import asyncio
 from collections.abc import Callable
@@ -14,41 +14,47 @@ from engine.teller.ways.listening import Ear
 from engine.teller.ways.telegram import MAKE_ADMIN, Refused, Telegram
 
 WAITS_S = 25
-"""So long Telegram keeps a question open until somebody says something."""
+"""How long Telegram holds a poll request open while there are no updates."""
 RETRIES, RETRY_PAUSE_S, LOOKUP_TIMEOUT_S = 2, 0.5, 3.0
-"""For a membership lookup, while the user waits for the button to respond."""
+"""Retry limits for a membership lookup.
+
+They are short because the user is waiting for the button to respond.
+"""
 HEARD = ["callback_query", "message", "channel_post"]
 MEMBERS = ("creator", "administrator", "member")
 LEADERS = ("creator", "administrator")
-"""Whoever reads a channel may click there, too."""
+"""The member statuses that may respond in a channel, where any subscriber could otherwise click."""
 
 log = structlog.get_logger()
 
 
 class TelegramAnswers(Ear):
-    """Hears who clicked below our messages, and who replied to them."""
+    """Listener for button clicks and replies on the notifier's Telegram messages."""
 
     name = "Telegram"
 
     def __init__(
         self, telegram: Telegram, take: Callable[[Answer], None], message_at: Callable[[str], str]
     ) -> None:
-        """Hand each answer to ``take``; ``message_at`` names our message that Telegram calls so."""
+        """Pass each response to ``take``.
+
+        ``message_at`` maps a Telegram message id to a notification.
+        """
         super().__init__()
         self._telegram = telegram
         self._take = take
         self._message_at = message_at
         self._next = 0
         self.warning = ""
-        """Why the last answer was ignored although it may be valid; empty otherwise."""
+        """Why the last response was ignored although it may have been valid. Empty otherwise."""
 
     async def listen(self) -> None:
-        """Take what was said since the last time."""
+        """Fetch and handle the updates since the last poll."""
         asked = {"offset": self._next, "timeout": WAITS_S, "allowed_updates": HEARD}
         found = await self._telegram.call("getUpdates", asked, WAITS_S + 10.0)
         self.why = ""
         for update in found["result"]:
-            # What nobody understands is not asked for for ever.
+            # Advance the offset first, so that an invalid update is not fetched forever.
             self._next = int(update["update_id"]) + 1
             try:
                 if click := update.get("callback_query"):
@@ -77,7 +83,9 @@ class TelegramAnswers(Ear):
             answer = {"callback_query_id": click["id"], "text": said, "show_alert": is_alert}
             await self._telegram.call("answerCallbackQuery", answer)
         except Refused:
-            log.info("click_too_old")  # It was made while nobody listened, and counts all the same.
+            log.info(
+                "click_too_old"
+            )  # The click was made while the notifier was offline, and still counts.
 
     async def _replied(self, said: dict[str, Any]) -> None:
         message = self._message_at(str(said["reply_to_message"]["message_id"]))
@@ -94,7 +102,10 @@ class TelegramAnswers(Ear):
         self._take(Answer(f"tg note {said['message_id']}", message, person, "telegram", text))
 
     async def _may(self, who: dict[str, Any], chat: dict[str, Any]) -> bool | None:
-        """Check whether the user may answer in the configured chat. Return None if nobody can tell."""
+        """Check whether the user may respond in the configured chat.
+
+        Return None if that is unknown.
+        """
         if not self._telegram.is_configured(chat) or who.get("is_bot"):
             return False
         if chat["type"] == "private":
@@ -111,7 +122,7 @@ class TelegramAnswers(Ear):
     async def _may_without_lookup(
         self, who: dict[str, Any], chat: dict[str, Any], why: str
     ) -> bool | None:
-        """Decide without ``getChatMember``, which Telegram guarantees to administrators only."""
+        """Check membership without ``getChatMember``, which Telegram guarantees only to admin bots."""
         if chat["type"] != "channel" and not chat.get("username"):
             return True  # Only members see the messages of a private group.
         with suppress(NotTaken):
@@ -127,7 +138,7 @@ class TelegramAnswers(Ear):
         return None
 
     async def _ask(self, method: str, body: dict[str, object]) -> dict[str, Any]:
-        """Call ``method``, and repeat it after an error that may be temporary."""
+        """Call ``method``, retrying after errors that may be temporary."""
         for _ in range(RETRIES):
             try:
                 return await self._telegram.call(method, body, LOOKUP_TIMEOUT_S)

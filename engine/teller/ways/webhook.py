@@ -1,4 +1,7 @@
-"""Webhooks signed as Standard Webhooks: a receiver checks who sent them, and knows a repeat by its id."""
+"""Notification channel for webhooks, following the Standard Webhooks specification.
+
+A receiver can verify the sender by the signature and detect duplicates by the id.
+"""
 
 import base64
 import binascii
@@ -19,10 +22,10 @@ PREFIX = "whsec_"
 
 
 def signature_of(secret: str, id_: str, timestamp: int, body: bytes) -> str:
-    """What proves that whoever has ``secret`` sent ``body`` under this id at this time.
+    """Return the Standard Webhooks signature of ``body`` for the given id and timestamp.
 
     Raises:
-        Malformed: it is no secret of that kind.
+        Malformed: The secret does not have the required format.
     """
     try:
         key = base64.b64decode(secret.removeprefix(PREFIX), validate=True)
@@ -38,23 +41,23 @@ def signature_of(secret: str, id_: str, timestamp: int, body: bytes) -> str:
 
 
 class Webhook:
-    """Posts each letter to one address."""
+    """Channel that posts each notification to one URL."""
 
     def __init__(
         self, url: str, secrets: Secrets, session: aiohttp.ClientSession, clock: Clock
     ) -> None:
-        """Post to ``url``; to the secret ``webhook-url`` where it is empty."""
+        """Post to ``url``, or to the URL in the secret ``webhook-url`` if it is empty."""
         self._url = url
         self._secrets = secrets
         self._session = session
         self._clock = clock
 
     async def send(self, letter: Letter) -> dict[str, str]:
-        """Have ``letter`` taken.
+        """Post ``letter`` as JSON, signed if a webhook secret is set.
 
         Raises:
-            NotTaken: it was not, or nobody knows.
-            Malformed: a secret is missing or wrong.
+            NotTaken: The delivery failed or its outcome is unknown.
+            Malformed: A secret is missing or invalid.
         """
         url = self._url or self._secrets.need("webhook-url")
         try:

@@ -1,1 +1,1 @@
-"""A light web page for each message: read on a telephone, and answered by whoever has a link of his own."""
+"""A lightweight mobile web page for each notification. A personal link also allows responding."""

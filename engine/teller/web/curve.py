@@ -1,4 +1,4 @@
-"""How many of their requests failed users, moment by moment, in a bounded number of points (pure)."""
+"""Time series of the user request failure rate, with a bounded number of points. No I/O."""
 
 from collections.abc import Iterator
 
@@ -6,36 +6,40 @@ import msgspec
 
 STEP_MS = 10_000
 MOST_POINTS = 240
-"""With more, each point stands for twice as long."""
+"""Maximum number of points. Beyond that, the step length is doubled."""
 UNKNOWN = -1
 
 
 class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Per mille of requests that failed, in steps of equal length."""
+    """The failure rate of user requests in per mille, at equal time steps."""
 
     begins_ms: int = 0
     step_ms: int = STEP_MS
     failing: tuple[int, ...] = ()
-    """``UNKNOWN`` where nobody measured."""
+    """The failure rate at each step, or ``UNKNOWN`` if it was not measured."""
 
     @property
     def ends_ms(self) -> int:
-        """When its last step is over."""
+        """End time of the last step."""
         return self.begins_ms + self.step_ms * len(self.failing)
 
     @property
     def worst(self) -> int:
-        """The highest point; ``UNKNOWN`` where nobody measured."""
+        """The highest failure rate, or ``UNKNOWN`` if nothing was measured."""
         return max(self.failing, default=UNKNOWN)
 
     def after(self, at_ms: int, permille: int) -> "Curve":
-        """The same, knowing how it was at ``at_ms``; of one step the newest counts."""
-        # Before its beginning: the clock was ahead, and the curve would stand still until it is so late again.
+        """Return the curve with a measurement at ``at_ms`` added.
+
+        Within a step, the newest value wins.
+        """
+        # Restart if the clock is now before the curve's start, or the curve would freeze until the
+        # clock catches up.
         if not self.failing or at_ms < self.begins_ms:
             return Curve(at_ms - at_ms % STEP_MS, STEP_MS, (permille,))
         place = (at_ms - self.begins_ms) // self.step_ms
         if place < len(self.failing) - 1:
-            return self  # The clock was put back a little.
+            return self  # The clock was set back slightly.
         if place >= 2 * MOST_POINTS:
             return self._coarser().after(at_ms, permille)
         gap = (UNKNOWN,) * (place - len(self.failing))
@@ -43,7 +47,7 @@ class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
         return grown if len(grown.failing) <= MOST_POINTS else grown._coarser()
 
     def last(self, points: int) -> "Curve":
-        """Its newest ``points``."""
+        """Return a curve with only the newest ``points`` points."""
         left_out = max(0, len(self.failing) - points)
         return Curve(
             self.begins_ms + left_out * self.step_ms, self.step_ms, self.failing[left_out:]
@@ -54,7 +58,7 @@ class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
         return Curve(self.begins_ms, 2 * self.step_ms, tuple(map(_middle, pairs)))
 
     def stretches(self) -> Iterator[tuple[int, tuple[int, ...]]]:
-        """Each part that was measured without a gap, with the number of its first step."""
+        """Yield the start index and values of each contiguous measured segment."""
         begins, found = 0, list[int]()
         for place, permille in enumerate((*self.failing, UNKNOWN)):
             if permille != UNKNOWN:

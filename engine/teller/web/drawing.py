@@ -1,4 +1,4 @@
-"""The curve as an SVG picture that needs no script and no style of its own (pure)."""
+"""Rendering of the failure rate curve as SVG, with no script or embedded style. No I/O."""
 
 from collections.abc import Iterator
 from datetime import tzinfo
@@ -10,13 +10,19 @@ from engine.teller.web.curve import Curve
 WIDTH, HEIGHT = 340, 132
 TOP, BOTTOM = 16, 108
 SCALES = (100, 250, 500, 1_000)
-"""Up to how many per mille the picture may go: a calm line shall look calm."""
+"""Possible y-axis maxima in per mille.
+
+The minimum keeps a low failure rate from looking dramatic.
+"""
 
 
 def picture_of(
     curve: Curve, began_ms: int, ended_ms: int, described: str, zone: tzinfo | None
 ) -> str:
-    """The picture, with marks at its beginning and its end; ``described`` for who cannot see it."""
+    """Render ``curve`` as SVG, marking the incident's start and end.
+
+    ``described`` is the text alternative for screen readers.
+    """
     highest = next(it for it in SCALES if curve.worst <= it or it == SCALES[-1])
     lasts_ms = max(1, curve.ends_ms - curve.begins_ms)
 

@@ -1,4 +1,4 @@
-"""The key that signs the links of one run: made when it is missing, so that removing it makes all links void."""
+"""The key that signs an instance's page links. Deleting its file revokes all links."""
 
 import secrets
 from pathlib import Path
@@ -13,7 +13,10 @@ log = structlog.get_logger()
 
 
 def key_at(path: Path) -> bytes:
-    """The key in the file ``path``; empty where it can be neither read nor made: then there are no links."""
+    """Return the key in the file ``path``, creating it if it is missing.
+
+    If the file can be neither read nor created, return empty bytes, which disables links.
+    """
     try:
         if found := _read(path):
             return found

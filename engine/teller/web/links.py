@@ -1,7 +1,8 @@
-"""The addresses of messages' pages: nobody can guess one, and a personal one says whose it is and until when (pure).
+"""Signed, unguessable links to the incident web pages. No I/O.
 
-``NAME.MAC`` opens one message and no other. ``NAME.UNTIL.PERSON.MAC`` lets somebody answer it, too. Each is
-the last part of its address, so a proxy may put them below any path. A new key makes all of them void.
+``NAME.MAC`` shows one notification. A personal link, ``NAME.UNTIL.PERSON.MAC``, also lets that
+person respond until it expires. The token is the last segment of the URL, so a proxy may serve the
+pages under any path. Changing the key revokes all links.
 """
 
 import hmac
@@ -11,41 +12,48 @@ from typing import NamedTuple
 from engine.teller.message import Message
 
 ALL = "all"
-"""In place of a message's name: everything that is open. Only a personal link has it."""
+"""Placeholder for a notification name that means all open notifications.
+
+Only personal links use it.
+"""
 _DAY_MS = 86_400_000
 PERSONAL_MS = 7 * _DAY_MS
-"""How long somebody can answer by the link that a message brought him."""
+"""How long the personal link in a notification allows responding."""
 MOST_PERSON = 80
 MOST_LINK = 1_024
-"""Characters of the last part of an address."""
+"""Maximum length of a link's token, the last segment of the URL."""
 _MAC_BYTES = 16
 
 
 class Opened(NamedTuple):
-    """What a link opens."""
+    """The page and permissions that a verified link grants."""
 
     message: str
-    """Its name; ``ALL`` for all that are open."""
+    """The notification's name, or ``ALL`` for all open notifications."""
     person: str = ""
-    """Who may answer; empty for nobody."""
+    """The person who may respond, or empty for a read-only link."""
     until_ms: int = 0
-    """How long he may."""
+    """Expiry time of the permission to respond."""
     is_late: bool = False
-    """Whether he may no more."""
+    """Whether the permission to respond has expired."""
 
 
 class Links:
-    """Makes and reads them."""
+    """Creator and verifier of signed links to incident web pages."""
 
     def __init__(self, public_url: str, key: Callable[[], bytes]) -> None:
-        """Below ``public_url``; ``key`` is asked each time, and is empty while there is none."""
+        """Create links under ``public_url``.
+
+        ``key`` is called for each link and returns the signing key, or empty bytes if there is none.
+        """
         self._url = public_url.rstrip("/")
         self._key = key
 
     def of(self, message: Message, person: str = "", now_ms: int = 0) -> str:
-        """The address of a message's page; empty while there can be none.
+        """Return the URL of a notification's page, or an empty string if links are unavailable.
 
-        By that of a ``person`` he can answer for a week from ``now_ms`` on. It changes once a day at most.
+        With ``person``, the link allows responding for about a week from ``now_ms``. Such a link
+        changes at most once a day.
         """
         if not person:
             return self._whole(message.name)
@@ -54,11 +62,11 @@ class Links:
         return self.personal(message.name, person, until_ms)
 
     def personal(self, name: str, person: str, until_ms: int) -> str:
-        """The same for ``person``, who can answer until then."""
+        """Return a link that lets ``person`` respond to the notification ``name`` until ``until_ms``."""
         return self._whole(f"{name}.{until_ms // 1_000}.{person[:MOST_PERSON].encode().hex()}")
 
     def read(self, link: str, now_ms: int) -> Opened | None:
-        """What the last part of an address opens; None where we have not made it."""
+        """Verify a link's token and return what it grants, or None if it is invalid."""
         named, _, mac = link.rpartition(".")
         key = self._key()
         if len(link) > MOST_LINK or not key:
@@ -82,5 +90,5 @@ class Links:
 
 
 def _mac(key: bytes, named: str) -> str:
-    # Digits and letters only: some programs leave a sign at an address's end out of the link.
+    # Use hex, because some programs drop trailing punctuation when they detect a link.
     return hmac.digest(key, named.encode(errors="replace"), "sha256")[:_MAC_BYTES].hex()

@@ -1,4 +1,4 @@
-"""How the pages look: one style sheet for 360 pixels and more, by day and in a dark bedroom."""
+"""The style sheet of the incident web pages, for widths from 360 px, in light and dark mode."""
 
 STYLE = """
 :root{color-scheme:light dark;--paper:#fbfbfa;--ink:#1b1d20;--soft:#5d636b;--line:#dfe1e4;--card:#fff;

@@ -1,4 +1,4 @@
-"""All pages of one teller: what they tell is kept, the links to them stand in messages, a port serves them."""
+"""The notifier's incident web pages: their stored content, their links and their HTTP server."""
 
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -24,12 +24,12 @@ log = structlog.get_logger()
 
 
 class Pages:
-    """For a teller whose settings name a public address."""
+    """The incident web pages of a notifier. They are enabled by the ``public_url`` setting."""
 
     def __init__(
         self, tell: Tell, key: Path, journal: Journal, take: Callable[[Answer], None], clock: Clock
     ) -> None:
-        """Sign links with the file ``key``, and have ``take`` hear what people answer."""
+        """Sign links with the key in the file ``key``, and pass people's responses to ``take``."""
         self._journal = journal
         self._clock = clock
         self._sheets = Sheets(journal.sheet)
@@ -39,24 +39,24 @@ class Pages:
         self.server = PageServer(site, clock, host.strip("[]"), int(port))
 
     def step(self, messages: Iterable[Message], situation: Situation) -> None:
-        """Take in what stands now, and keep it."""
+        """Update the pages from the current notifications and save those that are due."""
         now_ms = self._clock.unix_ms()
         try:
             self._sheets.step(messages, situation, now_ms)
             for name, sheet in self._sheets.due(now_ms):
                 self._journal.keep_sheet(name, sheet)
         except Exception:
-            # A mistake of ours here shall not silence the messages.
+            # A bug in the pages must not stop notifications.
             log.exception("pages_not_kept")
 
     def linked(self, message: Message, person: str) -> Message:
-        """``message`` with the link to its page; with one of his own where only ``person`` reads it."""
+        """Return ``message`` with its page's URL, as a personal link if ``person`` is given."""
         return replace(message, url=self._links.of(message, person, self._clock.unix_ms()))
 
     def call(self, way: str, message: Message, person: str = "") -> None:
-        """Note that somebody was called by ``way``, and who, where the settings say it."""
+        """Record on the web page that a page was sent on the channel ``way``, to ``person`` if known."""
         self._sheets.call(way, message.name, self._clock.unix_ms(), person)
 
     def answer(self, answer: Answer) -> None:
-        """Note what somebody said, here or elsewhere."""
+        """Record a person's response on the web page, whichever channel it came from."""
         self._sheets.answer(answer, self._clock.unix_ms())

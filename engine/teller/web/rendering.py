@@ -1,4 +1,7 @@
-"""A page as HTML: no script, nothing from elsewhere, and every text of others is text (pure)."""
+"""HTML rendering of the incident web pages. No I/O.
+
+The pages have no scripts and no external resources, and all external text is escaped.
+"""
 
 import base64
 import hashlib
@@ -17,11 +20,11 @@ from engine.teller.web.sheets import Sheet
 from engine.vocabulary import MAX_TEXT
 
 AGAIN_S = 20
-"""An open page loads itself anew so often."""
+"""Interval at which the page of an open incident reloads itself."""
 SILENT_MS = 30_000
-"""An engine that has said nothing for so long is missed."""
+"""The page shows a warning if the engine has not reported for this long."""
 MOST_WORDS = 1_200
-"""Characters of one text."""
+"""Maximum length of one piece of text."""
 POLICY = "; ".join(
     (
         "default-src 'none'",
@@ -32,33 +35,33 @@ POLICY = "; ".join(
         "frame-ancestors 'none'",
     )
 )
-"""Content-Security-Policy: this one style sheet, and forms to us."""
+"""The Content-Security-Policy, which allows only the inline style sheet and same-origin forms."""
 
 
 class Reader(NamedTuple):
-    """Who looks at it."""
+    """The person viewing a page and their permission to respond."""
 
     person: str = ""
-    """Who may answer; empty for nobody."""
+    """The person who may respond, or empty for a read-only view."""
     is_late: bool = False
-    """Whether he could once."""
+    """Whether the viewer's permission to respond has expired."""
     fresh: str = ""
-    """Makes his answer one, however often it is sent."""
+    """A nonce for the form, so that a repeated submission counts only once."""
     writes: bool = False
-    """Whether he is about to write a note: nothing loads itself anew meanwhile."""
+    """Whether the viewer is writing a note, which disables automatic reloading."""
 
 
 ANYBODY = Reader()
 
 
 def text_of(words: str) -> str:
-    """``words`` as HTML that shows them and does nothing else, whatever way they are written."""
+    """Escape ``words`` for HTML and isolate their text direction."""
     shown = plain(words, MOST_WORDS).replace(" %", "\N{NO-BREAK SPACE}%")
     return f'<bdi dir="auto">{escape(shown)}</bdi>'
 
 
 def page_of(sheet: Sheet, reader: Reader, now_ms: int, zone: tzinfo | None) -> str:
-    """The page of one message, as it is at ``now_ms``."""
+    """Render the web page of one notification as of ``now_ms``."""
     message = sheet.message
     body = "".join(
         (
@@ -85,7 +88,7 @@ def list_of(
     now_ms: int,
     zone: tzinfo | None,
 ) -> str:
-    """Everything that was open at ``known_ms``, each with the link by which ``person`` can answer."""
+    """Render the list of incidents that were open at ``known_ms``, with links for ``person``."""
     rows = (
         f'<a class="{it.message.stage}" href="{escape(link)}">{text_of(sentence(it.message.title))}'
         f"<small>{text_of(it.message.status)}</small></a>"
@@ -99,12 +102,12 @@ def list_of(
 
 
 def notice(title: str, words: str = "") -> str:
-    """A page that says why there is none."""
+    """Render an error page with a title and an explanation."""
     return document(title, f"<h1>{escape(title)}</h1><p>{escape(words)}</p>")
 
 
 def document(title: str, body: str, kind: str = "", again_s: int = 0) -> str:
-    """A whole document around ``body``, which is HTML."""
+    """Wrap the HTML ``body`` in a complete document."""
     again = f'<meta http-equiv="refresh" content="{again_s}">' if again_s else ""
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
@@ -123,14 +126,14 @@ def _top(message: Message, now_ms: int, zone: tzinfo | None) -> str:
 
 
 def _now(message: Message) -> str:
-    # Who looks after it has to know what to do, too.
+    # The person who acknowledged the incident still needs to see the next step.
     todo = message.do if message.do and message.acknowledged and message.stage.is_urgent else ""
     more = f"<small>{text_of(todo)}</small>" if todo else ""
     return f'<p class="now">{text_of(message.status)}{more}</p>'
 
 
 def _silence(known_ms: int, now_ms: int, zone: tzinfo | None) -> str:
-    """A warning where the engine, which knows how things stand, does not speak."""
+    """Return a warning that the page may be stale if the engine has stopped reporting."""
     if now_ms - known_ms < SILENT_MS:
         return ""
     since = f" since {clock(known_ms, zone)}" if known_ms else ""
@@ -138,7 +141,7 @@ def _silence(known_ms: int, now_ms: int, zone: tzinfo | None) -> str:
 
 
 def _answers(message: Message, reader: Reader, zone: tzinfo | None) -> str:
-    """What a person can say; approving is not among it."""
+    """Render the forms for acknowledging and adding a note. Plans cannot be approved here."""
     if message.is_over or not reader.person:
         late = "This link can no longer answer. A new one: main.py tell --link NAME"
         return f'<p class="warn">{late}</p>' if reader.is_late and not message.is_over else ""
@@ -159,7 +162,7 @@ def _answers(message: Message, reader: Reader, zone: tzinfo | None) -> str:
 
 
 def _approving(message: Message, zone: tzinfo | None) -> str:
-    """Where one says yes to a plan, since it is not here."""
+    """Render a hint that plans are approved in the console, not on this page."""
     if message.stage is not Stage.ASKS:
         return ""
     button = (
@@ -184,7 +187,7 @@ def _felt(sheet: Sheet, zone: tzinfo | None) -> str:
 
 
 def _facts(message: Message, zone: tzinfo | None) -> str:
-    # Since when it is open stands above it.
+    # For an open incident, the start time is already in the page header.
     facts = (
         lines_of(message, zone) if message.is_over else [*well_again(message, zone), *message.facts]
     )

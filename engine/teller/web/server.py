@@ -1,4 +1,4 @@
-"""The port at which the pages open (a shell): few connections, short ones, small requests."""
+"""HTTP server for the incident web pages, with limits on connections, time and request size."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -12,35 +12,38 @@ from engine.teller.web.site import HEADERS, MOST_FORM_BYTES, Asked, Shown, Site
 
 MOST_CONNECTIONS = 64
 LIVES_S = 15.0
-"""A connection brings one request, and is cut off when it takes longer."""
+"""Maximum lifetime of a connection. Each connection serves one request."""
 AGAIN_S = 5.0
-"""When the port is taken, it is tried again after this."""
+"""Delay before retrying if the port is in use."""
 
 log = structlog.get_logger()
 
 
 class PageServer:
-    """Passes requests on to a ``Site``."""
+    """HTTP server that passes requests to a ``Site``."""
 
     def __init__(self, site: Site, clock: Clock, host: str, port: int) -> None:
-        """Listen at ``host`` and ``port``, as soon as it runs."""
+        """Store the ``host`` and ``port`` that ``run`` will listen on."""
         self._site = site
         self._clock = clock
         self._host, self._port = host, port
         self._server = web.Server(self._serve, access_log=None)
         self.why = ""
-        """Why no page opens; empty while they do."""
+        """The reason why the pages cannot be served, or empty if they can."""
         self.port = 0
-        """Where it listens; 0 while it does not."""
+        """The port being listened on, or 0 while the server is not listening."""
 
     async def run(self) -> None:
-        """Serve until cancelled; nobody's message waits for a port that is taken."""
+        """Serve until cancelled.
+
+        If the port is in use, keep retrying without delaying notifications.
+        """
         while True:
             try:
                 async with self._listening():
                     await asyncio.Event().wait()
             except (OSError, UnicodeError) as error:
-                # A name with a dot too many cannot even be looked up.
+                # A host name with an extra dot fails to encode before any DNS lookup.
                 why = error.strerror if isinstance(error, OSError) else "there is no such address"
                 self.why = f"{self._host}:{self._port}: {why}"
                 log.warning("pages_not_open", why=self.why)
@@ -95,7 +98,7 @@ class PageServer:
 
 
 async def _form_of(request: web.BaseRequest) -> bytes | None:
-    """The body of a form; None where it is too large."""
+    """Return the body of a form submission, or None if it is too large."""
     found = bytearray()
     async for chunk in request.content.iter_any():
         found += chunk
@@ -105,7 +108,7 @@ async def _form_of(request: web.BaseRequest) -> bytes | None:
 
 
 class _Closed(asyncio.Protocol):
-    """A connection too many."""
+    """Protocol that closes a connection at once because the connection limit is reached."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         transport.close()

@@ -1,4 +1,4 @@
-"""What each message's page tells: the message itself, how users fared, who was called and who answered (pure)."""
+"""The content of each incident web page: message, user impact, pages sent and responses. No I/O."""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
@@ -13,49 +13,49 @@ from engine.teller.situation import Situation
 from engine.teller.web.curve import Curve
 
 BEFORE_POINTS = 30
-"""Of the curve, from before it began: only beside them one sees what is unusual."""
+"""Number of curve points shown from before the incident, as a baseline for comparison."""
 AFTERWARDS_MS = 180_000
-"""So long the curve goes on when it is over: one wants to see that it has stayed so."""
+"""How long the curve continues after the resolution, to show that the recovery holds."""
 MOST_NAMED = 40
-"""Calls and answers, and as many notes: the newest."""
+"""Maximum number of paging events kept per web page, and also of notes. The newest are kept."""
 KEEP_EVERY_MS = 30_000
-"""Curves and shares change all the time, and each writing waits for the disk."""
+"""Minimum time between saves for minor changes, because the curve changes constantly and each write waits for the disk."""
 
 
 class Sheet(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One page."""
+    """The data shown on one incident web page."""
 
     message: Message
     subject: str = ""
-    """What its users use."""
+    """The name of the user-facing function that the curve measures."""
     curve: Curve = Curve()
     called: tuple[Called, ...] = ()
     said: tuple[Said, ...] = ()
     known_ms: int = 0
-    """When the engine spoke last while this stood."""
+    """Time of the engine's last status report while the notification was current."""
 
 
 class Kept(NamedTuple):
-    """What is on the disk of a sheet."""
+    """The last saved version of a page's data, and when it was saved."""
 
     sheet: Sheet
     at_ms: int
 
 
 class Sheets:
-    """Those of the messages that stand, and by ``find`` those of earlier ones."""
+    """The page data of the current notifications, with access to saved older pages through ``find``."""
 
     def __init__(self, read: Callable[[str], bytes]) -> None:
-        """``read`` gives what was kept under a message's name; nothing where there is none."""
+        """Store ``read``, which returns a notification's saved page data, or empty bytes."""
         self._read = read
         self._standing: dict[str, Sheet] = {}
         self._kept: dict[str, Kept] = {}
         self._recent = Curve()
         self.known_ms = 0
-        """When the engine spoke last; 0 before its first word."""
+        """Time of the engine's last status report, or 0 before the first."""
 
     def find(self, name: str) -> Sheet | None:
-        """The page of the message ``name``; None where it is not kept, or no more."""
+        """Return the page data of the notification ``name``, or None if it is not stored."""
         if name in self._standing:
             return self._standing[name]
         try:
@@ -66,12 +66,12 @@ class Sheets:
 
     @property
     def open_ones(self) -> list[Sheet]:
-        """Everything that is open, what needs people first."""
+        """The pages of all open notifications, most urgent first."""
         found = [it for it in self._standing.values() if not it.message.is_over]
         return sorted(found, key=lambda it: -it.message.stage.rank)
 
     def step(self, messages: Iterable[Message], situation: Situation, now_ms: int) -> None:
-        """Take in what stands now."""
+        """Update the pages from the current notifications and the engine's status."""
         users, standing = situation.users, dict[str, Sheet]()
         if users is not None:
             self._recent = self._recent.after(situation.at_ms, users.failing).last(BEFORE_POINTS)
@@ -89,17 +89,17 @@ class Sheets:
             if message.acknowledged and message.acknowledged != sheet.message.acknowledged:
                 sheet = _answered(sheet, message.acknowledged, "", now_ms)
             standing[message.name] = replace(sheet, message=message, known_ms=situation.at_ms)
-        # Only now: where the disk cannot be read, what was known stays.
+        # Assign last, so that the previous state is kept if reading from disk fails.
         self._standing, self.known_ms = standing, situation.at_ms
 
     def call(self, way: str, name: str, now_ms: int, person: str = "") -> None:
-        """Note that somebody was called by ``way``, and who, where the settings say it."""
+        """Record that a page was sent on the channel ``way``, to ``person`` if known."""
         if (sheet := self._standing.get(name)) is not None:
             called = (*sheet.called, Called(now_ms, way, person))[-MOST_NAMED:]
             self._standing[name] = replace(sheet, called=called)
 
     def answer(self, answer: Answer, now_ms: int) -> None:
-        """Note what somebody said."""
+        """Record a person's note or acknowledgement."""
         sheet = self._standing.get(answer.message)
         if sheet is None:
             return
@@ -111,7 +111,7 @@ class Sheets:
         self._standing[answer.message] = sheet
 
     def due(self, now_ms: int) -> Iterator[tuple[str, bytes]]:
-        """What is to be written now, under its name."""
+        """Yield the name and encoded data of each page that should be saved now."""
         for name in self._kept.keys() - self._standing.keys():
             del self._kept[name]
         for name, sheet in self._standing.items():
@@ -122,8 +122,8 @@ class Sheets:
 
 
 def _answered(sheet: Sheet, person: str, way: str, now_ms: int) -> Sheet:
-    """With his answer, unless it is the one that was heard already by another way."""
-    # Whoever was called once more since then has answered once more.
+    """Add an acknowledgement to a page, unless it was already received through another channel."""
+    # An acknowledgement that follows a new page counts as a new one.
     last = sheet.called[-1] if sheet.called else Called(0, "")
     if last.answered and last.person == person and last.at_ms >= sheet.message.since_ms:
         return sheet
@@ -143,6 +143,6 @@ def _is_worth_writing(sheet: Sheet, kept: Kept, now_ms: int) -> bool:
 
 
 def _news(sheet: Sheet) -> tuple[object, ...]:
-    """What must not be lost."""
+    """Return the fields whose changes must be saved immediately."""
     message = sheet.message
     return message.stage, message.keys, message.acknowledged, sheet.called, sheet.said

@@ -1,4 +1,4 @@
-"""Which page whom a request gets, and what it may say (pure)."""
+"""Request routing, authorization and rate limiting for the incident web pages. No I/O."""
 
 from collections.abc import Callable, Mapping
 from datetime import tzinfo
@@ -14,16 +14,16 @@ from engine.teller.web.rendering import POLICY, Reader, list_of, notice, page_of
 from engine.teller.web.sheets import Sheets
 
 WAY = "link"
-"""By which way somebody answers here."""
+"""The channel name recorded for responses made on a web page."""
 MOST_FORM_BYTES = 4_096
-"""A note of 240 characters has up to 2,880 as a form."""
+"""Maximum size of a form. A 240-character note takes up to 2,880 bytes when URL-encoded."""
 MOST_FIELDS = 8
 KEPT_MS = 30 * 86_400_000
-"""So long after its end a page opens."""
+"""How long a page remains available after the incident's resolution."""
 HEADERS: Mapping[str, str] = {
     "Content-Security-Policy": POLICY,
     "Cache-Control": "no-store",
-    # Our own forms have to say where they come from, nobody else hears of the address.
+    # The page's own forms must send their origin, but other sites must not learn the URL.
     "Referrer-Policy": "same-origin",
     "X-Content-Type-Options": "nosniff",
     "X-Robots-Tag": "noindex, nofollow",
@@ -31,19 +31,19 @@ HEADERS: Mapping[str, str] = {
 
 
 class Asked(NamedTuple):
-    """One request."""
+    """An HTTP request for an incident web page."""
 
     method: str
     link: str
-    """The last part of its path."""
+    """The last segment of the URL path, which is the signed token."""
     query: str = ""
     origin: str = ""
-    """Of the page whose form it is, as a browser says."""
+    """The value of the ``Origin`` header."""
     form: bytes = b""
 
 
 class Shown(NamedTuple):
-    """What it is answered."""
+    """The HTTP response to a page request."""
 
     status: int
     html: str = ""
@@ -51,11 +51,11 @@ class Shown(NamedTuple):
 
 
 NOTHING = Shown(404, notice("Nothing is here"))
-"""For strangers: not even what this is."""
+"""The response to an invalid link. It does not reveal what this server is."""
 
 
 class Site:
-    """All pages of one teller."""
+    """Request handler for all of a notifier's incident web pages."""
 
     def __init__(
         self,
@@ -66,21 +66,21 @@ class Site:
         fresh: Callable[[], str],
         zone: tzinfo | None = None,
     ) -> None:
-        """``take`` hears what people say; ``fresh`` makes a word that was never there."""
-        # As browsers write it: without its usual port, and with other letters than a..z in theirs.
+        """Pass people's responses to ``take``. ``fresh`` generates a unique nonce for each form."""
+        # Normalize the origin as browsers do: no default port, and Punycode for non-ASCII names.
         self._origin = str(URL(public_url).origin())
         self._links = links
         self._sheets = sheets
         self._take = take
         self._fresh = fresh
         self._zone = zone
-        # Strangers cannot use up what those have who were told.
+        # Separate rate limits keep requests with invalid links from locking out valid ones.
         self._strangers = TokenBucket(5, 20, 0)
         self._readers = TokenBucket(20, 100, 0)
         self._answers = TokenBucket(0.5, 20, 0)
 
     def respond(self, asked: Asked, now_ms: int, monotonic_s: float) -> Shown:
-        """Answer ``asked``; only a form can change anything."""
+        """Return the response to a request. Only a POST can change anything."""
         opened = self._links.read(asked.link, now_ms)
         if opened is None:
             return NOTHING if self._strangers.take(monotonic_s) else Shown(429)
@@ -113,11 +113,11 @@ class Site:
             (self._links.personal(it.message.name, opened.person, opened.until_ms), it)
             for it in self._sheets.open_ones
         ]
-        # Relative: whatever path a proxy has put before it, they are neighbours.
+        # Use relative links, so that they work under any path prefix that a proxy adds.
         rows = [(link.rpartition("/")[2], it) for link, it in sheets]
         return Shown(200, list_of(rows, self._sheets.known_ms, opened.person, now_ms, self._zone))
 
-    # --- answering ------------------------------------------------------------------------------
+    # --- form submissions -------------------------------------------------------------------------
 
     def _answer(self, opened: Opened, asked: Asked, now_ms: int) -> Shown:
         if not opened.person or opened.message == ALL:
@@ -137,7 +137,7 @@ class Site:
 
 
 def _answer_in(form: bytes, opened: Opened) -> Answer | None:
-    """What a form says; None where it is none of ours."""
+    """Parse a submitted form into a response, or return None if the form is invalid."""
     try:
         fields = parse_qs(form.decode(), strict_parsing=True, max_num_fields=MOST_FIELDS)
     except ValueError:
