@@ -1,4 +1,4 @@
-"""Fills in, where a release is built, what a package index shows and only the place of the repository tells."""
+"""A build hook that adds the README and the project URLs, which depend on where the repository is hosted."""
 
 import os
 import re
@@ -9,17 +9,17 @@ from typing import Any
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
 LINK = re.compile(r"(!?)(\[(?:[^\[\]]|\[[^\]]*\])*\])\((?!\w+:|#)([^)\s]+)\)")
-"""In Markdown, one that leads from the file where it stands; ``!`` makes it a picture."""
+"""Matches a relative Markdown link. A leading ``!`` makes it an image."""
 
 
 def address_of(environment: Mapping[str, str]) -> str:
-    """Where the workflow that builds this has its repository; empty if none does."""
+    """Return the repository URL from the GitHub Actions environment, or "" outside a workflow."""
     place = environment.get("GITHUB_REPOSITORY")
     return f"{environment.get('GITHUB_SERVER_URL', 'https://github.com')}/{place}" if place else ""
 
 
 def readable_anywhere(text: str, address: str, version: str) -> str:
-    """``text`` with links that lead to the files of ``version`` in the repository at ``address``."""
+    """Rewrite the relative links in ``text`` to point at ``version`` in the repository at ``address``."""
 
     def whole(link: re.Match[str]) -> str:
         picture, words, path = link.groups()
@@ -29,10 +29,10 @@ def readable_anywhere(text: str, address: str, version: str) -> str:
 
 
 class Page(MetadataHookInterface):
-    """The text and the links of the package's page."""
+    """Supplies the description and the links for the package's page on an index."""
 
     def update(self, metadata: dict[str, Any]) -> None:
-        """Add them to ``metadata``."""
+        """Add the README text and the project URLs to ``metadata``."""
         text = Path(self.root, "README.md").read_text(encoding="utf-8")
         address, version = address_of(os.environ), f"v{metadata['version']}"
         if address:

@@ -1,8 +1,8 @@
-"""The command ``incident-commander`` of an installed copy: ``main.py``, from any folder.
+"""The entry point of the installed ``incident-commander`` command, which runs ``main.py``.
 
-A wheel holds the whole tree in one package, as it lies here, with this file as its ``__init__.py``.
-So whatever the code counts from its own place is found in both, and no ``engine`` or ``main`` of
-ours stands in the way of somebody else's.
+A wheel contains the whole source tree in one package, with this file as its ``__init__.py``. Paths
+relative to ``__file__`` therefore work in both a checkout and a wheel, and our ``engine`` and
+``main`` do not clash with other packages' names.
 """
 
 import runpy
@@ -13,6 +13,6 @@ __all__ = ["run"]
 
 
 def run() -> None:
-    """Be ``python main.py`` with the arguments of this process."""
+    """Run ``main.py`` with this process's arguments."""
     sys.path.insert(0, str(Path(__file__).resolve().parent))
     runpy.run_module("main", run_name="__main__", alter_sys=True)

@@ -1,7 +1,7 @@
 """The command line of Incident Commander.
 
-Every command is a module with ``add_arguments(parser)`` and ``run(args) -> int``. Only the module of
-the command that was chosen is imported, so that ``--help`` stays quick and loads no screen.
+Every command is a module with ``add_arguments(parser)`` and ``run(args) -> int``. Only the chosen
+command's module is imported, so that ``--help`` stays fast and loads no UI library.
 """
 
 import argparse
@@ -32,19 +32,19 @@ NOT_FROM_AFAR = (
     "this works on the engine's own machine only; what also works from another has it in --help"
 )
 PIPE_CLOSED = 141
-"""128 + SIGPIPE: the reader of our output has gone."""
+"""128 + SIGPIPE: the reader of standard output has closed the pipe."""
 ALIASES = {"node": "place"}
 
 
 class Command(NamedTuple):
-    """One line of the command table."""
+    """One row of the command table."""
 
     name: str
     summary: str
     module: str
-    """Where its functions are; imported only when the command is chosen."""
+    """The module that implements the command. It is imported only when the command is chosen."""
     examples: tuple[str, ...]
-    """What follows ``main.py`` in the examples below its help."""
+    """The example arguments, after ``main.py``, that are shown below the command's help."""
 
 
 COMMANDS = (
@@ -449,31 +449,32 @@ COMMANDS = (
 
 
 class CommandModule(Protocol):
-    """What a command's module offers."""
+    """The interface of a command's module."""
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        """Declare what the command takes."""
+        """Add the command's arguments to ``parser``."""
 
     def run(self, args: argparse.Namespace) -> int:
-        """Do it; the result is the exit code."""
+        """Run the command and return the exit code."""
         ...
 
 
 def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
-    """What screens replay: they may not know of ledgers, so it is handed to them from here."""
+    """Read a ledger as a recording. It is injected into the UI, which may not import ledger code."""
     return importlib.import_module("engine.service.replay").read_recording(ledger, progress)
 
 
 def open_past(place: Path) -> object:
-    """The past incidents of the run or the ledger at ``place``, for the console."""
+    """Open the incident history of the data directory or ledger at ``place``, for the console."""
     past = importlib.import_module("engine.postmortem.past")
     return past.Past(past.ledger_at(place))
 
 
 def answer_question(place: "Path | Afar", text: str, width: int) -> Generator[str, None, object]:
-    """Answers out of the run or the ledger at ``place``, for the console; each takes the last one's place.
+    """Yield answers to the question ``text`` for the console. Each answer replaces the previous one.
 
-    Ends with what notes whether a model's answer helped, where one wrote it.
+    ``place`` is a data directory, a ledger or a remote engine. If an LLM wrote the answer, the
+    generator returns a callback that records whether it helped.
     """
     if not isinstance(place, Path):
         yield "the engine is looking …"
@@ -488,7 +489,7 @@ def answer_question(place: "Path | Afar", text: str, width: int) -> Generator[st
 
 
 def name_sender(place: Path, service: str, name: str) -> str:
-    """Have the run at ``place`` know ``service``, or none, by a ``name`` from the telemetry, for the console."""
+    """Map the telemetry ``name`` to ``service`` for the console, or ignore it if ``service`` is empty."""
     try:
         return str(importlib.import_module("engine.cli.fleet").answer(place, service, name))
     except (CommandError, OSError) as error:
@@ -496,12 +497,12 @@ def name_sender(place: Path, service: str, name: str) -> str:
 
 
 def ensure_extras(extras: Sequence[str], packages: Sequence[str], *, install: bool) -> None:
-    """See to it that what a screen needs beside the base is installed."""
+    """Make sure that the optional packages that a UI needs are installed."""
     importlib.import_module("engine.cli.extras").ensure(extras, packages, install=install)
 
 
 def measure_deploy(told: Callable[[str], None]) -> object:
-    """The figures of a whole deployment on the emulator; the benches may not know of it."""
+    """Measure a full deployment on the AWS emulator. It is injected into the benchmark command."""
     ensure_extras(("aws", "deploy"), ("boto3", "aws_cdk", "ministack"), install=True)
     from lab.bench.aws import BenchBroken
     from lab.bench.aws.figures import figures
@@ -513,31 +514,31 @@ def measure_deploy(told: Callable[[str], None]) -> object:
 
 
 class OneLineParser(argparse.ArgumentParser):
-    """A parser whose complaints are one line."""
+    """An argument parser that prints errors as one line."""
 
     def error(self, message: str) -> NoReturn:
-        """Leave with the complaint and where to read more."""
+        """Exit with the error message and a pointer to ``--help``."""
         if message.startswith("unrecognized arguments: --connect"):
             message = f"argument --connect: {NOT_FROM_AFAR}"
         self.exit(MISUSED, f"{self.prog}: {message} (see {self.prog} --help)\n")
 
 
 def not_from_afar(_: str) -> NoReturn:
-    """Refuse ``--connect`` of a command that does not take it.
+    """Reject ``--connect`` for a command that cannot run remotely.
 
     Raises:
-        ArgumentTypeError: always.
+        ArgumentTypeError: Always.
     """
     raise argparse.ArgumentTypeError(NOT_FROM_AFAR)
 
 
 def examples_text(lines: tuple[str, ...]) -> str:
-    """The examples below a help text."""
+    """Format the examples that are shown below a help text."""
     return "\n".join(["examples:", *(f"  {NAME} {line}" for line in lines)])
 
 
 def chosen_command(arguments: list[str]) -> str | None:
-    """The name of the command in ``arguments``: no option before it takes a value."""
+    """Return the command name in ``arguments``. This relies on no global option taking a value."""
     return next((word for word in arguments if not word.startswith("-")), None)
 
 
@@ -551,7 +552,7 @@ def without_alias(arguments: list[str]) -> list[str]:
 
 
 def make_parser(chosen: str | None) -> argparse.ArgumentParser:
-    """The parser with all commands by name, and the chosen one with all it takes."""
+    """Build the parser, with all command names but only the chosen command's arguments."""
     parser = OneLineParser(
         prog=NAME,
         description="Incident Commander: a control room for a swarm of incident-response agents.",
@@ -574,7 +575,7 @@ def make_parser(chosen: str | None) -> argparse.ArgumentParser:
         if command.name == chosen:
             module = cast(CommandModule, importlib.import_module(command.module))
             module.add_arguments(subparser)
-            with suppress(argparse.ArgumentError):  # It takes that.
+            with suppress(argparse.ArgumentError):  # The command has its own --connect.
                 subparser.add_argument("--connect", type=not_from_afar, help=argparse.SUPPRESS)
             subparser.set_defaults(
                 run=module.run,
@@ -591,30 +592,30 @@ def make_parser(chosen: str | None) -> argparse.ArgumentParser:
 
 
 def make_deployer() -> "Deployer":
-    """The deployer that an engine shows and obeys."""
+    """Create the deployer that is injected into the engine."""
     from infra.deploy.deployer import LocalDeployer
 
     return LocalDeployer()
 
 
 def make_drills(paths: "RunPaths") -> "Drills":
-    """The drills that an engine shows, and starts when an operator orders one."""
+    """Create the drill runner that is injected into the engine, which starts drills for operators."""
     from chaos.drill.engine_port import Drills
 
     return Drills(paths)
 
 
 def complain(chosen: str | None, message: str) -> None:
-    """Write one line to stderr, without what a terminal would obey: it may quote files and servers of others."""
+    """Print an error as one line on stderr, without control characters, since it may quote untrusted text."""
     name = f"{NAME} {chosen}" if chosen else NAME
     letters = (it if it.isprintable() else " " for it in mask_url_passwords(message))
     print(f"{name}: {' '.join(''.join(letters).split())}", file=sys.stderr)
 
 
 def internal_error_line(error: BaseException) -> str:
-    """A bug of ours in one line: what it was, and the last place it passed."""
+    """Describe an internal error in one line, with its type, message and source location."""
     while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]  # Of tasks that ended together, the one that ended first.
+        error = error.exceptions[0]  # Report the task that failed first.
     frames = traceback.extract_tb(error.__traceback__)
     place = f" at {Path(frames[-1].filename).name}:{frames[-1].lineno}" if frames else ""
     what = f"{type(error).__name__}: {error}".removesuffix(": ")
@@ -631,13 +632,13 @@ def main(arguments: list[str]) -> int:
         return FAILED
     try:
         args = make_parser(chosen).parse_args(arguments)
-        args.arguments = arguments  # For an engine elsewhere, which runs what only reads.
+        args.arguments = arguments  # Read-only commands forward these to a remote engine.
         code = int(args.run(args))
         sys.stdout.flush()
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:
-        # Python flushes stdout once more at exit: give it somewhere to go.
+        # Python flushes stdout again at exit, so redirect it to /dev/null.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return PIPE_CLOSED
     except CommandError as error:
@@ -652,11 +653,11 @@ def main(arguments: list[str]) -> int:
             mend = str(importlib.import_module("engine.cli.extras").installing())
         complain(chosen, f"{error.name} is not installed here: {mend}")
         return FAILED
-    except Exception as error:  # the last resort of the whole program
+    except Exception as error:  # The last-resort handler of the whole program.
         if isinstance(error, OSError) and str(error):
             complain(chosen, str(error))
             return FAILED
-        # A bug, said in one line.
+        # An internal error. Report it in one line.
         if "--traceback" in arguments:
             raise
         complain(chosen, internal_error_line(error))

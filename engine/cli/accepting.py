@@ -1,4 +1,4 @@
-"""What an invited person's machine does: makes his key, has it put in the place of the one-time one, remembers."""
+"""Client side of an operator invitation: creates a key, registers it and saves the connection."""
 
 import asyncio
 import shlex
@@ -24,25 +24,25 @@ from engine.vocabulary import Accepted, CommandId, Operation
 __all__ = ["accept", "forget"]
 
 WITHIN_S = 90.0
-"""An epoch ends some 130 to 190 batches after the order."""
+"""Time to wait for a new key to take effect. An epoch ends about 130 to 190 batches after the command."""
 LOOK_EVERY_S = 1.0
 CONNECT_S = 5.0
 
 
 class EngineUnreachable(CommandError):
-    """No engine answers at the address of an invitation."""
+    """No engine responds at the invitation's address."""
 
 
 class _Over(CommandError):
-    """The invitation gives nobody a key any more."""
+    """The invitation has expired or can no longer be used."""
 
 
 async def accept(word: str, called: str | None) -> None:
-    """Have a new key of this machine's user count for whom the invitation in ``word`` is.
+    """Accept the invitation encoded in ``word`` and register a new key for the invited operator.
 
     Raises:
-        CommandError: the invitation is over, or used; the engine is another one, or does not answer.
-        Malformed: it is none, or that name is given here.
+        CommandError: The invitation is expired or used, or the engine is the wrong one or unreachable.
+        Malformed: ``word`` is not an invitation, or the connection name is already in use.
     """
     invitation, engines = read_invitation(word), Engines()
     try:
@@ -59,7 +59,7 @@ async def accept(word: str, called: str | None) -> None:
 
 
 async def _accepted_before(invitation: Invitation, engines: Engines) -> str:
-    """What the engine is called here that knows whom the invitation is for by a key of this machine; else empty."""
+    """Return the name of a saved connection that already works for this invitee, or ""."""
     for name in engines.names():
         with suppress(NotFound, CommandError):
             afar = afar_named(name, engines=engines)
@@ -74,7 +74,7 @@ async def _accepted_before(invitation: Invitation, engines: Engines) -> str:
 
 
 async def _accept(invitation: Invitation, engines: Engines, called: str | None) -> str:
-    """Do it; returns what the engine is called here from now on."""
+    """Accept the invitation and return the name under which the connection is saved."""
     if SystemClock().unix_ms() >= invitation.until_ms:
         raise _Over(f"this invitation is over: {_another(invitation)}")
     name = called or (invitation.engine if is_name(invitation.engine) else "engine")
@@ -83,9 +83,7 @@ async def _accept(invitation: Invitation, engines: Engines, called: str | None) 
     own = engines.begin(name, known, invitation.word)
     try:
         await _put_in_place(invitation, known, own)
-    except (
-        CommandError
-    ):  # After anything else it may be ordered in: the same line takes it up again.
+    except CommandError:  # After other errors the key may be registered, so keep it for a retry.
         engines.give_up(name)
         raise
     engines.remember(name, known)
@@ -99,9 +97,9 @@ def _another(invitation: Invitation) -> str:
 
 
 def certificate_of(invitation: Invitation, advice: str = "") -> str:
-    """The certificate of the engine that the invitation is from; nothing is told to any other.
+    """Fetch the engine's TLS certificate and check it against the invitation's fingerprint.
 
-    ``advice`` says how to get a new invitation, where that is not by ``operator invite``.
+    ``advice`` explains how to get a new invitation, if ``operator invite`` is not the way.
     """
     if not invitation.fingerprint:
         return ""
@@ -122,7 +120,7 @@ def certificate_of(invitation: Invitation, advice: str = "") -> str:
 
 
 async def _put_in_place(invitation: Invitation, known: Known, own: Ed25519Signer) -> None:
-    """Have the one-time key's holder order ``own`` in."""
+    """Register the key ``own`` with a command signed by the invitation's one-time key."""
     guest = Afar(known, Ed25519Signer.from_seed(invitation.seed))
     operator, clock = guest.operator(), SystemClock()
 
@@ -149,11 +147,11 @@ async def _put_in_place(invitation: Invitation, known: Known, own: Ed25519Signer
             ) from None
         if reply.accepted:
             return
-        # Used in this epoch, maybe by ourselves a moment ago: the next one tells.
+        # The key was used in this epoch, perhaps by our own last attempt. Retry in the next epoch.
         waits = AGAIN in reply.reason or USED in reply.reason
         if not waits or time.monotonic() > deadline:
             if await _counts(Afar(known, own)):
-                return  # Its epoch began while this was on its way.
+                return  # The key took effect while this request was in flight.
             raise CommandError(f"the engine does not take your key: {reply.reason}")
         await asyncio.sleep(LOOK_EVERY_S)
 
@@ -180,7 +178,7 @@ def forget(name: str) -> None:
     """Remove the key for the engine ``name`` from this machine.
 
     Raises:
-        CommandError: none is called so.
+        CommandError: No saved connection has this name.
     """
     engines = Engines()
     try:

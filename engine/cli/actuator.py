@@ -1,4 +1,4 @@
-"""``main.py actuator``: the process that carries out what certificates allow."""
+"""``main.py actuator``: runs the process that executes certified actions."""
 
 import argparse
 import os
@@ -12,7 +12,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     add_run_dir(parser)
     add_place(parser)
     parser.add_argument(
@@ -31,7 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Be the actuator until standard input ends."""
+    """Run the actuator until standard input closes."""
     paths = paths_of(args)
     if bool(args.bus) != (args.door is not None):
         raise CommandError("--bus and --door belong together: name both, or none", exit_code=2)

@@ -1,4 +1,4 @@
-"""How ``main.py place add`` takes a machine in: a line to be run there, its own key, and what was found."""
+"""``main.py place add``: invites a node, registers its key and adds its services to the fleet."""
 
 import argparse
 import asyncio
@@ -31,7 +31,7 @@ HOLDS_MS = 3_600_000
 WITHIN_S = 90.0
 RENAMED_WITHIN_S = 30.0
 MAX_ATTEMPTS = 16
-"""Of an order that loses a race with another node's; each lost race takes at most one epoch."""
+"""Maximum retries of a command that loses a race with another node's. Each loss costs at most one epoch."""
 
 
 def _say(line: str) -> None:
@@ -39,10 +39,10 @@ def _say(line: str) -> None:
 
 
 async def add_place(paths: RunPaths, args: argparse.Namespace) -> None:
-    """Print the line by which a machine joins, wait for it, and have it ordered in with what runs there.
+    """Print the join command for a new node, wait for the node, and register it and its services.
 
     Raises:
-        CommandError: it cannot be, or nobody comes; says why.
+        CommandError: The node cannot be added, or does not join in time.
     """
     name, asking = AuthorId(args.name), Asking(paths)
     standing = await standing_of(asking)
@@ -101,10 +101,10 @@ async def _heard(said: Callable[[], Request | None], until_ms: int, asking: Aski
 async def _enrol(
     asking: Asking, name: AuthorId, said: Callable[[], Request | None], public_key: bytes
 ) -> None:
-    """Have the ``public_key`` of the machine ordered in that was shown; it claims it anew in each epoch.
+    """Register the joining node's ``public_key``. The node signs a new claim in each epoch.
 
     Raises:
-        CommandError: somebody else speaks by the same line, or it is not ordered in time.
+        CommandError: Another machine uses the same invitation, or the registration times out.
     """
     deadline, attempts = time.monotonic() + WITHIN_S, 0
     while True:
@@ -131,7 +131,8 @@ async def _enrol(
             try:
                 ordered = await have_ordered(asking, enrolled, WITHIN_S)
             except CommandError as error:
-                # The node signs its claim for one epoch, and other orders may have ended that one.
+                # The node signs its claim for one epoch, and other commands may have ended that
+                # epoch.
                 attempts += 1
                 if "hold this key" not in str(error) or attempts > MAX_ATTEMPTS:
                     raise
@@ -144,7 +145,7 @@ async def _enrol(
 
 
 def _here(request: Request, name: AuthorId) -> Found:
-    """What runs there, and stands nowhere else: whatever the machine says of that."""
+    """Return the services in the request, all assigned to node ``name`` whatever the request claims."""
     found = request.what_runs()
     services = tuple(msgspec.structs.replace(it, place=str(name)) for it in found.service)
     return Found(services, found.call)
@@ -159,7 +160,7 @@ def _names(found: Found, *, outside: bool) -> str:
 async def _take_new(
     paths: RunPaths, asking: Asking, standing: LawStanding, name: AuthorId, may: Policy
 ) -> None:
-    """Take into the fleet what a place has found since."""
+    """Add the services that an existing node has discovered since it joined."""
     raw = request_of(paths, name)
     known = {str(it.name) for it in standing.fleet.service if it.place == standing.posts[name]}
     found = Found()
@@ -179,7 +180,7 @@ async def _take_new(
 async def _add_services(
     paths: RunPaths, asking: Asking, name: AuthorId, found: Found, may: Policy
 ) -> None:
-    """Add the services of a joining node to the fleet, while other nodes may add some of the same names."""
+    """Add a joining node's services to the fleet, and retry if another node takes the same names."""
     for attempt in range(MAX_ATTEMPTS + 1):
         standing, found = await _named_apart(paths, asking, name, found)
         try:
@@ -187,7 +188,8 @@ async def _add_services(
         except CommandError as error:
             if "by now" not in str(error) or attempt == MAX_ATTEMPTS:
                 raise
-            # Another node's order has the name. The node renames its service once that takes effect.
+            # Another node's change took the name. This node renames its service once that takes
+            # effect.
             standing = await standing_of(asking)
             if standing.boundary:
                 await until_next_epoch(asking, standing, _say, WITHIN_S)
@@ -198,7 +200,10 @@ async def _add_services(
 async def _named_apart(
     paths: RunPaths, asking: Asking, name: AuthorId, found: Found
 ) -> tuple[LawStanding, Found]:
-    """Wait until the node has renamed services that other nodes have; return the fleet that was compared too."""
+    """Wait until the node has renamed services whose names other nodes use.
+
+    Return the configuration that the names were compared with, and the node's services.
+    """
     deadline = time.monotonic() + RENAMED_WITHIN_S
     while True:
         if raw := request_of(paths, name):

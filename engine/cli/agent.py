@@ -1,4 +1,4 @@
-"""``main.py agent``: one agent of the swarm, in the foreground; or a new key for one."""
+"""``main.py agent``: runs one agent in the foreground, or replaces an agent's key and process."""
 
 import argparse
 from pathlib import Path
@@ -14,7 +14,6 @@ __all__ = ["add_arguments", "agent_id", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "word", nargs="?", choices=["replace"], help="replace: a new key and a new process for ID"
     )
@@ -37,10 +36,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def agent_id(text: str) -> AgentId:
-    """The agent that ``text`` names; its folder and its subjects are named after it.
+    """Parse an agent ID. The ID is also used in directory names and bus subjects.
 
     Raises:
-        ArgumentTypeError: no agent can have this name.
+        ArgumentTypeError: ``text`` is not a valid agent ID.
     """
     role, _, number = text.rpartition("-")
     if role not in set(Role) or not number.isascii() or not number.isdecimal():
@@ -50,22 +49,22 @@ def agent_id(text: str) -> AgentId:
 
 
 def _replace(paths: RunPaths, agent: AgentId, within_s: float) -> int:
-    """Have ``agent`` replaced here, wherever its process was; the exit code."""
+    """Replace ``agent`` with a new one on the engine's host, and return the exit code."""
     from engine.cli.asking import run_errand
-    from engine.cli.spreading import move_agents  # An agent's own process needs none of this.
+    from engine.cli.spreading import move_agents  # Not needed to run an agent.
     from engine.places.enrolment import hosted_anywhere
     from engine.places.spreading import HERE
 
     if agent not in {it for it, _ in hosted_anywhere(paths)}:
         return replace_agent(paths, agent, within_s)
-    # The machine where it was ends its process, and counts for it no more.
+    # The node that hosted the agent stops its process and no longer hosts it.
     run_errand(lambda: move_agents(paths, {agent: HERE}))
     print("it is on the engine's machine now; for another one: main.py place spread")
     return 0
 
 
 def run(args: argparse.Namespace) -> int:
-    """Be that agent until standard input ends; or have it replaced."""
+    """Run the agent until standard input closes, or replace it."""
     if args.word == "replace":
         if args.agent is None:
             raise CommandError("replace whom? name an agent, as in: diagnosis-1", exit_code=2)
@@ -74,7 +73,7 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError("name --run-dir and --id, or: agent replace ID", exit_code=2)
     if not 0 <= args.generation <= MOST_GENERATIONS:
         raise CommandError(f"--generation takes 0 to {MOST_GENERATIONS}", exit_code=2)
-    from engine.agents.process import run_agent  # Others ask this module for names only.
+    from engine.agents.process import run_agent  # Slow; most importers do not need it.
 
     part = run_agent(paths_of(args), args.id, generation=args.generation, servers=args.bus)
     return run_part(part)

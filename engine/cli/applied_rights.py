@@ -1,4 +1,4 @@
-"""Rights that people have given by hand, and how they take them back."""
+"""Instructions for removing Kubernetes permissions that the user applied manually."""
 
 from pathlib import Path
 
@@ -11,11 +11,11 @@ __all__ = ["tell_of_rights"]
 
 
 def tell_of_rights(config: Path) -> None:
-    """Say how people remove from a cluster what ``connect --rights`` had them apply."""
+    """Print the commands that remove the permissions of ``connect --rights`` from a cluster."""
     try:
         resources = read_settings(config)[0].resources.values() if config.exists() else ()
     except Malformed:
-        return  # What cannot be read names no cluster.
+        return  # Without readable settings the cluster is unknown.
     lines = [*without_rights(it for it in resources if isinstance(it, Kubernetes))]
     if lines:
         print("if you have applied the rights of main.py connect --rights, take them back:")

@@ -1,4 +1,4 @@
-"""``main.py ask``: a question in plain words, answered out of the run's own ledger."""
+"""``main.py ask``: answers a natural-language question from the ledger."""
 
 import argparse
 import shutil
@@ -30,11 +30,9 @@ __all__ = ["add_arguments", "run"]
 
 PIPED_WIDTH = 100
 MOST_BYTES = 1 << 20
-"""Of a change."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "question",
         nargs="*",
@@ -59,10 +57,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Answer.
+    """Answer the question.
 
     Raises:
-        CommandError: there is no ledger, or it has no such incident.
+        CommandError: There is no ledger, or the incident does not exist.
     """
     if (code := read_there(args)) is not None:
         return code
@@ -95,7 +93,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _given(args: argparse.Namespace) -> str:
-    """What somebody brought along."""
+    """Return the diff given with ``--change``, or "" if there is none."""
     if args.change is None:
         return ""
     if args.change == "-":
@@ -107,7 +105,7 @@ def _given(args: argparse.Namespace) -> str:
 def _answer(
     args: argparse.Namespace, known: "Known", library: "Library", given: str, folder: Path | None
 ) -> None:
-    """Print our own words at once, and the model's in their place where one writes."""
+    """Print the built-in answer at once, and replace it with the LLM's answer if there is one."""
     from engine.answering.asking import scribe_of
     from engine.answering.briefing import order_of
     from engine.answering.given import about_change
@@ -138,13 +136,13 @@ def _answer(
         ours, task = answer(known), Task.ANSWER if known.question.text else Task.EXPLAIN
     first = first_line(ours) if task is not Task.CHANGE else ""
     order = order_of(known, task, services, given=given, ours=first, strong=args.strong)
-    # A model that is told nothing can only make something up.
+    # Without evidence, the LLM could only invent an answer.
     scribe = scribe_of(folder) if order.pieces else None
     _say(ours, order, scribe, more, as_json=args.json)
 
 
 def _explain_line(args: argparse.Namespace) -> None:
-    """Say what a log line means; that needs no ledger."""
+    """Explain a log line. This needs no ledger."""
     from engine.answering.asking import scribe_of
     from engine.answering.given import about_line
     from engine.scribe.order import Order, Task
@@ -165,7 +163,7 @@ def _say(
     *,
     as_json: bool,
 ) -> None:
-    """Print our own words at once on a terminal, and the model's in their place where one writes."""
+    """Print the answer. On a terminal, show the built-in answer until the LLM's arrives."""
     from engine.answering.rewriting import rewritten
 
     if as_json:
@@ -184,9 +182,10 @@ def _say(
 
 
 def _written(order: "Order", scribe: Path | None, more: "More") -> "Written | None":
-    """What a model makes of ``order``; None where our own words stay, and why on standard error.
+    """Return the LLM's response to ``order``, or None if there is no LLM or it fails.
 
-    What takes its time comes in by ``more``: by then our own words are there.
+    The reason for a failure goes to standard error. ``more`` adds context that is slow to collect,
+    so it is called only after the built-in answer has been printed.
     """
     from engine.answering.asking import written_by_model
     from engine.scribe.order import Written
@@ -216,11 +215,11 @@ def _write_json(answer: "Answer") -> None:
     print(msgspec.json.format(msgspec.json.encode(answer)).decode())
 
 
-# --- the terminal -----------------------------------------------------------------------------------
+# --- Terminal output ------------------------------------------------------------------------------
 
 
 def _show(answer: "Answer") -> int:
-    """Print ``answer``; how many lines it took."""
+    """Print ``answer`` and return the number of lines printed."""
     from engine.answering.answer import in_words
 
     width = terminal_width(PIPED_WIDTH)
@@ -230,7 +229,7 @@ def _show(answer: "Answer") -> int:
 
 
 def _take_back(lines: int) -> None:
-    """Remove the last lines of the terminal, unless they have scrolled away."""
+    """Erase the last ``lines`` lines from the terminal, unless they have scrolled off the screen."""
     if 0 < lines < shutil.get_terminal_size().lines:
         sys.stdout.write(f"\x1b[{lines}F\x1b[J")
 

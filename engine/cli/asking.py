@@ -1,4 +1,4 @@
-"""How an operator's command asks a running engine: his signed wishes, one after the other, at its socket."""
+"""The client that CLI commands use to send signed operator requests to a running engine."""
 
 import asyncio
 import re
@@ -24,20 +24,20 @@ __all__ = ["LOOK_EVERY_S", "SAY_AGAIN_S", "Asking", "run_errand"]
 
 LOOK_EVERY_S = 0.25
 _OBEYED = re.compile(r"\\(?:[bfr]|u00(?:[01]\w|7f|[89]\w))|(\\.)", re.IGNORECASE)
-"""In JSON, a letter that a terminal would obey; or, as a group, any other escaped one."""
+"""Matches a JSON-escaped terminal control character. Group 1 matches any other escape."""
 SAY_AGAIN_S = 5.0
-"""An order that is not in the log by then is signed anew: an epoch may have begun meanwhile."""
+"""A command that is not in the log after this time is signed again, since the epoch may have changed."""
 
 
 class Asking:
-    """An operator before an engine's socket: of a run on this machine, or with his own key from afar."""
+    """An operator's connection to an engine, over its local socket or remotely with a personal key."""
 
     def __init__(self, paths: RunPaths | Afar) -> None:
-        """Take the operator's key of the run at the paths, or the person's who is afar.
+        """Load the operator key of the local instance, or use the personal key for a remote engine.
 
         Raises:
-            Malformed: the genesis cannot be read.
-            KeyFileError: the operator's key cannot be used.
+            Malformed: The genesis cannot be read.
+            KeyFileError: The operator key cannot be used.
         """
         self._where = paths
         self._clock = SystemClock()
@@ -49,11 +49,11 @@ class Asking:
 
     @property
     def now_ms(self) -> int:
-        """Unix milliseconds, for what is signed."""
+        """The current Unix time in milliseconds, for signed messages."""
         return self._clock.unix_ms()
 
     def wished(self) -> tuple[Digest, AuthorId, int]:
-        """What every wish begins with."""
+        """Return the fields that every request starts with: cluster ID, operator name and time."""
         return self.operator.cluster, self.operator.name, self.now_ms
 
     def sign(self, make: Callable[[CommandId], Operation]) -> Command:
@@ -64,7 +64,7 @@ class Asking:
         """
         if isinstance(self._where, Afar):
             return self.operator.order(make, self.now_ms)
-        import fcntl  # Windows has none, and no engine either.
+        import fcntl  # Not available on Windows, where no engine runs.
 
         with self._where.operator_key.open("rb") as key:
             fcntl.flock(key, fcntl.LOCK_EX)
@@ -73,10 +73,10 @@ class Asking:
         return command
 
     async def ask(self, wish: Wish) -> str:
-        """What the engine answers.
+        """Sign and send the request, and return the engine's reply.
 
         Raises:
-            CommandError: it refuses, ended, or does not answer.
+            CommandError: The engine rejects the request, has stopped, or does not respond.
         """
         signed = signed_wish(wish, self.operator.signer)
         if isinstance(self._where, Afar):
@@ -92,7 +92,7 @@ class Asking:
 
 
 async def _asked_afar(afar: Afar, signed: bytes) -> str:
-    """What an engine on another machine answers to a signed wish; its names and reasons will be printed."""
+    """Send a signed request to a remote engine and return the reply without control characters."""
     name = secrets.token_hex(8)
     reply = await afar.say(lambda: Command(name, signed, about=WISH))
     if not reply.accepted:
@@ -101,10 +101,10 @@ async def _asked_afar(afar: Afar, signed: bytes) -> str:
 
 
 def run_errand(errand: Callable[[], Coroutine[None, None, object]]) -> None:
-    """Do what asks the engine of a run.
+    """Run a coroutine that sends requests to an engine, and convert its errors for the CLI.
 
     Raises:
-        CommandError: it cannot be done; the message says why, and what to do.
+        CommandError: The request failed. The message gives the reason and the fix.
     """
     try:
         asyncio.run(errand())

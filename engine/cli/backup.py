@@ -1,4 +1,4 @@
-"""``main.py backup``: saves a run in one file, while it works or after it has ended."""
+"""``main.py backup``: saves a running or stopped instance to a single file."""
 
 import argparse
 import shlex
@@ -16,7 +16,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     add_which_run(parser)
     parser.add_argument(
         "file",
@@ -27,7 +26,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Write the backup, and say what is in it."""
+    """Write the backup and print a summary of its contents."""
     paths = run_named(args.run_dir)
     if not paths.genesis.is_file():
         raise CommandError(f"{paths.root}: there is no run here; name its folder with --run-dir")

@@ -1,4 +1,4 @@
-"""What people bring along to a look back: tables, repositories whose tags are releases, and logs (a shell)."""
+"""Extra inputs for a backtest: tables of releases and pages, git tags, and local logs."""
 
 import asyncio
 import sys
@@ -22,7 +22,7 @@ MOST_TABLE_BYTES = 64 << 20
 
 
 class Brought:
-    """What people brought along: tables, and repositories whose tags are releases."""
+    """The tables and git repositories given for a backtest. Each git tag counts as a release."""
 
     def __init__(self, releases: Sequence[Path], pages: Sequence[Path]) -> None:
         from engine.telemetry.service_names import ServiceNames
@@ -31,11 +31,11 @@ class Brought:
         self._releases = {it: _text(it) for it in releases if not it.is_dir()}
         self._pages = {it: _text(it) for it in pages}
         self.notes: list[str] = []
-        """What was left out of them, or had to be guessed."""
+        """Notes on input that was skipped or had to be guessed."""
         self.read(ServiceNames(()))
 
     def read(self, names: "ServiceNames") -> tuple[list["Change"], list["Telling"]]:
-        """Releases and pages, with the services called as ``names`` does."""
+        """Return the releases and pages, with service names resolved through ``names``."""
         from engine.hindsight.tables import changes_in, pages_in
         from engine.hindsight.tags import releases_in
 
@@ -80,7 +80,7 @@ def _text(path: Path) -> str:
 
 
 class Nearby(NamedTuple):
-    """What this machine remembers of the same time."""
+    """Log lines and service starts that this machine recorded during the backtest period."""
 
     lines: Sequence["Counted"]
     starts: Sequence["Change"]
@@ -90,10 +90,10 @@ class Nearby(NamedTuple):
 def look_nearby(
     logs: Sequence[str], kinds: Sequence[str], names: "ServiceNames", from_s: int, to_s: int
 ) -> Nearby:
-    """Read ``logs`` (paths, or ``SERVICE=PATH``), and what was named beside them.
+    """Read the log files in ``logs`` (``PATH`` or ``SERVICE=PATH``) and the sources in ``kinds``.
 
     Raises:
-        CommandError: nobody can tell whose log it is.
+        CommandError: A log cannot be matched to a service.
     """
     from engine.hindsight.lines import Tally
     from engine.hindsight.nearby import events_of, read_journal, read_log
@@ -120,7 +120,7 @@ def _path(said: str) -> Path:
 
 
 def _writer(said: str, names: "ServiceNames") -> str:
-    """The service that writes a log: as it is said, else by the name of the file or of a folder above it."""
+    """Return the service that writes a log, from ``SERVICE=`` or else the file or directory names."""
     named, _, path = said.rpartition("=")
     parts = (
         [named] if named else [Path(path).name.partition(".")[0], *reversed(Path(path).parts[:-1])]

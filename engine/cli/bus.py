@@ -1,4 +1,4 @@
-"""``main.py bus``: one server of a bus that has several, for a swarm over several machines."""
+"""``main.py bus``: runs one server of a clustered message bus, for a swarm on several machines."""
 
 import argparse
 from pathlib import Path
@@ -14,7 +14,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     add_run_dir(parser)
     parser.add_argument(
         "--private-dir",
@@ -53,7 +52,7 @@ def _name(text: str) -> str:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Wait until the swarm is founded, then be the server."""
+    """Wait until the swarm is bootstrapped, then run the bus server."""
     for folder in (args.run_dir, args.private_dir):
         if not folder.is_dir():
             raise CommandError(f"{folder}: no such folder", exit_code=2)

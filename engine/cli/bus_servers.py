@@ -22,10 +22,10 @@ def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_bus(where: RunPaths | Afar, args: argparse.Namespace) -> None:
-    """List, allow or deny.
+    """List the bus servers, or allow or deny one, depending on the arguments.
 
     Raises:
-        CommandError: there is no such node, or the engine is on another host.
+        CommandError: There is no such node, or the engine is on another host.
     """
     if not isinstance(where, RunPaths):
         raise CommandError("place bus works on the engine's own host", exit_code=2)
@@ -59,7 +59,7 @@ async def allow_bus_server(paths: RunPaths, node: AuthorId) -> None:
 
 
 async def deny_bus_server(paths: RunPaths, node: AuthorId) -> None:
-    """Stop using the server of ``node``, and take its permission back."""
+    """Stop using the bus server on ``node`` and revoke its permission."""
     await _key_of(paths, node)
     BusServers(paths).forget(node)
     print(f"{node} is not a bus server; check the redundancy with main.py doctor", flush=True)

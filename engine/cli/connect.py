@@ -1,4 +1,4 @@
-"""``main.py connect``: looks around, shows what it found, writes one file, and starts watching."""
+"""``main.py connect``: discovers services, writes a settings file and starts monitoring."""
 
 import argparse
 import asyncio
@@ -30,11 +30,10 @@ FILE = "incident-commander.toml"
 TOOLS = (*ORCHESTRATORS, "prometheus")
 MODES = ("observe", "ask", "auto")
 PORTS = 6
-"""One for all senders, one each for four of five agents, and one for the screens."""
+"""Ports to reserve: one shared ingest port, one each for four of the five agents, one for UI clients."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "file",
         nargs="?",
@@ -69,7 +68,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def add_where(parser: argparse.ArgumentParser) -> None:
-    """Declare where to look for services."""
+    """Add the options that select where to discover services."""
     look = parser.add_argument_group("where to look")
     look.add_argument(
         "--only",
@@ -104,16 +103,16 @@ def add_where(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Do it; the result is the exit code of what was started.
+    """Discover services, write the settings, start monitoring and return the exit code.
 
     Raises:
-        CommandError: nothing was found, or the file cannot be read or written.
+        CommandError: No service was found, or the file cannot be read or written.
     """
     from engine.discovery.file_text import is_said_again
     from engine.discovery.look_around import look_around
     from engine.discovery.table import calls_lines, looked_lines, promise_lines, table_lines
 
-    # What is printed with --rights goes into a file.
+    # With --rights, standard output is usually redirected to a file.
     progress = sys.stderr if args.rights else sys.stdout
     print("looking around; nothing is changed", file=progress, flush=True)
     questions = Questions(take_defaults=args.yes)
@@ -123,7 +122,7 @@ def run(args: argparse.Namespace) -> int:
         print(*looked_lines(looked), sep="\n", file=progress, flush=True)
 
     found = asyncio.run(look_around(where, tell))
-    # A file that a look back has written knows a fleet that may run elsewhere.
+    # A settings file written by a backtest may describe a fleet that runs elsewhere.
     is_known = args.file.exists() and not (args.rights or args.keep)
     if not found.services and not is_known:
         raise CommandError(
@@ -136,7 +135,8 @@ def run(args: argparse.Namespace) -> int:
         _say(rights_text(found.services, getpass.getuser()))
         return 0
     if args.keep:
-        # It loads the whole engine, which takes longer than all else that is needed here.
+        # Imported late because it loads the whole engine, which is slower than everything else
+        # here.
         from engine.cli.keep import promised_there
 
         there = promised_there(found.promise, found.services, where.context)
@@ -179,7 +179,7 @@ def _say(*lines: str) -> None:
 
 
 async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
-    """Where to look, after people have agreed to whatever is on another machine."""
+    """Return where to discover services. Ask the user before including a remote cluster or Docker host."""
     from engine.orchestrators.docker.find import docker_host
     from engine.orchestrators.kubernetes.find import kubernetes_context
     from engine.orchestrators.kubernetes.listed import is_near
@@ -214,7 +214,7 @@ async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
     )
 
 
-# --- the file -------------------------------------------------------------------------------------
+# --- Settings file --------------------------------------------------------------------------------
 
 
 def _write(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:
@@ -237,15 +237,15 @@ def _write(args: argparse.Namespace, found: "Surroundings", questions: Questions
 
 
 def _fleet_name(services: Sequence["Found"]) -> str:
-    """The Compose project or the namespace, where all are of one; else this machine's name."""
+    """Return the Compose project or namespace that all services share, or else the host name."""
     places = {it.place.partition(" ")[2] for it in services}
     return (places.pop() if len(places) == 1 else "") or socket.gethostname().partition(".")[0]
 
 
 def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]":
-    """What people use, by ``file`` if it says so, and whether it says who calls whom.
+    """Return the probe from ``file`` (or else the discovered one) and whether the file lists calls.
 
-    What is wrong in it is told when it is read to be added to.
+    Errors in the file are ignored here. ``add_to`` reports them.
     """
     from engine.discovery.in_front import who_answers
     from engine.orchestrators.found import Promised
@@ -265,7 +265,7 @@ def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]
 
 
 def _probe_warning(written: "Promise", found: "Surroundings", known: Container[str] = ()) -> str:
-    """Return what is wrong with the probe in the settings, where a better one was found on this machine."""
+    """Return a warning if the configured probe fails and discovery found a better one."""
     from engine.cli.doctor_probe import examine_probe
     from engine.cli.finding import Status
     from engine.discovery.file_text import promise_text
@@ -292,7 +292,7 @@ def _probe_warning(written: "Promise", found: "Surroundings", known: Container[s
 
 
 def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:
-    """Show what a file does not have yet, and add it where that is wanted."""
+    """Show discovered items that the settings file lacks, and add them if the user agrees."""
     from engine.discovery.file_text import call_text, promise_text, services_text
     from engine.discovery.news import new_calls, news
     from engine.settings import read_settings
@@ -330,10 +330,10 @@ def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions
 
 
 def _allow(file: Path, mode: str) -> None:
-    """Have ``[automation]`` of ``file`` say ``mode`` for every risk.
+    """Set every risk level in the ``[automation]`` section of ``file`` to ``mode``.
 
     Raises:
-        CommandError: another file holds the policy.
+        CommandError: The policy is in another file.
     """
     from engine.discovery.file_text import with_mode
 

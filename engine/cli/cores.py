@@ -1,4 +1,4 @@
-"""Work for all cores: what comes of each piece as it is done, and no worker that outlives us."""
+"""A parallel map over all CPU cores, whose worker processes exit with their parent."""
 
 import multiprocessing
 import os
@@ -20,11 +20,11 @@ def spread(
     *,
     fresh: bool = False,
 ) -> Iterator[Result]:
-    """``work(piece)`` for each piece, in the order in which they are done.
+    """Yield ``work(piece)`` for each piece, in order of completion.
 
-    Pieces are asked for as workers (as many as cores, if nothing is said) come free, so there may
-    be any number of them. Who stops listening waits for those under way. ``fresh`` workers have loaded
-    nothing of what we have.
+    Pieces are consumed as workers become free, so there can be any number of them. ``workers``
+    defaults to the number of cores. Closing the iterator waits for running work. With ``fresh``,
+    workers are spawned and inherit no loaded modules.
     """
     workers = workers or os.cpu_count() or 1
     waiting = iter(pieces)
@@ -42,7 +42,7 @@ def spread(
 
 
 def _belong_to_parent() -> None:
-    """In a new worker: interrupts are the parent's to answer, and its end is ours, however it came."""
+    """Make a new worker ignore interrupts and exit when its parent exits for any reason."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     threading.Thread(target=_end_with_parent, daemon=True).start()
 

@@ -1,4 +1,4 @@
-"""``main.py disconnect``: takes away what ``connect --keep`` has installed."""
+"""``main.py disconnect``: uninstalls what ``connect --keep`` installed."""
 
 import argparse
 from pathlib import Path
@@ -9,7 +9,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "file",
         nargs="?",
@@ -21,12 +20,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Remove it, and say what is left."""
+    """Uninstall the service and print what remains."""
     from engine.cli.applied_rights import tell_of_rights
     from engine.cli.keep import disconnect
 
     ran_there = args.file.with_suffix(".kubernetes.yaml").exists()
     code = disconnect(args.file)
-    if not ran_there:  # What ran in the cluster had the same rights, and they went with it.
+    if not ran_there:  # An in-cluster installation is removed together with its permissions.
         tell_of_rights(args.file)
     return code

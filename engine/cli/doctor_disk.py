@@ -1,4 +1,4 @@
-"""What ``main.py doctor --run-dir`` says of a folder: how much room a run has, and what takes it."""
+"""The disk checks of ``main.py doctor --run-dir``: free space, and usage by kind of file."""
 
 import shutil
 from collections.abc import Iterator
@@ -11,14 +11,14 @@ from engine.run_folder.disk_space import Space, in_words, trouble_in_words
 from engine.run_folder.snapshot import files_below
 
 SMALL = MIB // 4
-"""Kinds of files that take less are told in one line, unless something is wrong with them."""
+"""File kinds below this size are summarised in one line, unless they have a problem."""
 
 
 def examine_disk(root: Path) -> Iterator[Finding]:
-    """The disk first, then the files of the run in ``root``, the largest first.
+    """Report the free disk space, then the files in the data directory ``root``, largest first.
 
     Raises:
-        CommandError: there is no such folder.
+        CommandError: The directory does not exist.
     """
     if not root.is_dir():
         raise CommandError(f"{root}: no such folder", exit_code=2)
@@ -63,7 +63,7 @@ def _restart(root: Path) -> str:
 
 
 def _what_is_large(root: Path) -> str:
-    """The command that says what fills the disk of ``root``, whose it may be."""
+    """Return a hint with the command that lists the largest directories on the disk of ``root``."""
     mount = root.resolve()
     while not mount.is_mount():
         mount = mount.parent

@@ -1,4 +1,7 @@
-"""What ``main.py doctor --config FILE`` says of ``[models]``: who would write, and for how much. It asks for no text."""
+"""The ``[models]`` checks of ``main.py doctor``: which LLMs are used and their prices.
+
+The checks do not generate any text.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -14,7 +17,7 @@ from engine.scribe.settings import Models
 
 
 def examine_models(models: Models) -> Iterator[Finding]:
-    """The key, and each model with its price."""
+    """Check the API key, and report each model with its price."""
     try:
         read_key(models)
     except Malformed as error:
@@ -25,7 +28,7 @@ def examine_models(models: Models) -> Iterator[Finding]:
 
 
 def _finders(models: Models) -> Iterator[Finding]:
-    """Who finds runbooks by what they mean."""
+    """Report the models that are used for semantic runbook search."""
     for who, priced in (
         (models.knowledge_base, KNOWLEDGE_BASE),
         (models.embedding, models.embedding),

@@ -1,4 +1,4 @@
-"""The check of ``doctor`` and ``connect`` that the configured probe reaches the application."""
+"""The check, used by ``doctor`` and ``connect``, that the configured probe reaches the application."""
 
 import aiohttp
 
@@ -12,7 +12,7 @@ from engine.telemetry.turns import PATIENCE_MS
 
 
 async def examine_probe(settings: Promise) -> Finding:
-    """Send the probe once, as the agents do, and report where it ends."""
+    """Send the probe once, as the agents do, and report the result and any redirect."""
     trust = Trust(settings.ca_file, settings.verify_tls)
     timeout = aiohttp.ClientTimeout(total=PATIENCE_MS / 1_000)
     async with aiohttp.ClientSession(timeout=timeout) as session:

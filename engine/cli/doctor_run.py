@@ -1,4 +1,4 @@
-"""What ``main.py doctor`` says of a run: would a fault that began now be seen, and could it be mended?"""
+"""The ``main.py doctor`` checks of a running instance: could it detect and fix a fault now?"""
 
 import asyncio
 import time
@@ -23,7 +23,7 @@ from engine.telemetry.source_register import STRANGE
 from engine.vocabulary import AgentId, AuthorId
 
 SERVERS = 3
-"""Of the bus, of which any one may be lost."""
+"""Number of bus servers needed to tolerate the loss of any one."""
 STATUSES = {
     Health.OK: Status.OK,
     Health.WARN: Status.WARN,
@@ -35,13 +35,13 @@ __all__ = ["examine_run", "newest_run"]
 
 
 def newest_run() -> Path | None:
-    """The folder of the newest live run that watches a fleet of one's own."""
+    """Return the data directory of the newest running instance that is not a demo."""
     roots = (run.paths for run in live_runs())
     return next((paths.root for paths in roots if paths.settings.exists()), None)
 
 
 def examine_run(root: Path) -> Iterator[Finding]:
-    """Ask the engine of the run at ``root`` what it hears, and who could act and be told."""
+    """Check the sources, services, agents, actuator and notifications of the instance at ``root``."""
     state, why = asyncio.run(read_state(Place(root)))
     if state is None:
         mend = f"main.py engine --run-dir {root}"
@@ -81,9 +81,9 @@ def outage_findings(state: ScreenState, now_ms: int) -> Iterator[Finding]:
 
 
 def _paging(state: ScreenState, paths: RunPaths) -> Iterator[Finding]:
-    """Report whether the loss of the engine's host pages anybody."""
+    """Report whether anybody is paged if the engine's host goes down."""
     if paths.apart is not None or not paths.settings.exists():
-        return  # A deployment on AWS has alarms of its own, and the demonstration needs none.
+        return  # An AWS deployment has its own alarms, and the demo needs none.
     try:
         orders = orders_of(paths)
     except Malformed:
@@ -101,7 +101,7 @@ def _source(row: SourceRow, now_ms: int) -> Finding:
 
 
 def _unread(row: SourceRow) -> Finding:
-    """What of a log is not understood, and what would read it."""
+    """Report log lines that could not be parsed, and the setting that would parse them."""
     return Finding("lines", Status.OPTIONAL, f"{row.name:<28} {row.unread}", row.setting)
 
 
@@ -144,7 +144,7 @@ def _swarm(state: ScreenState) -> Iterator[Finding]:
 
 
 def _losses(state: ScreenState, paths: RunPaths) -> Iterator[Finding]:
-    """Whose loss stops decisions, where there are machines enough to prevent that."""
+    """Report the nodes that are single points of failure. Skipped on a single-node installation."""
     swarm = state.swarm
     places = {it.place for it in state.services.values()} | {
         it.place for it in state.agents.values()
@@ -182,7 +182,7 @@ def _actuator(paths: RunPaths) -> Iterator[Finding]:
 
 
 def _told(paths: RunPaths) -> Finding:
-    """Whether anybody hears of what the swarm cannot mend."""
+    """Report whether anybody is notified of incidents that the swarm cannot fix."""
     try:
         orders = orders_of(paths)
     except Malformed as error:

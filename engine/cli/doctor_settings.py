@@ -1,4 +1,4 @@
-"""What ``main.py doctor --config FILE`` adds: which doors and sources of an engine answer now."""
+"""The checks of ``main.py doctor --config FILE``: do the configured endpoints and sources respond?"""
 
 import asyncio
 import socket
@@ -29,7 +29,7 @@ ANSWER_WITHIN_S = 5.0
 
 
 def examine_settings(file: Path) -> Iterator[Finding]:
-    """Ask everything that the settings in ``file`` name, and say what answered."""
+    """Check every endpoint, source and tool that the settings in ``file`` name."""
     try:
         settings, manifest, rules = read_settings(file)
     except Malformed as error:
@@ -133,7 +133,7 @@ def _log(service: str, path: Path) -> Finding:
 
 
 def _written(settings: Settings, file: Path) -> Iterator[Finding]:
-    """What people have written that helps with an incident."""
+    """Check the configured runbook directory and git repository."""
     if settings.runbooks is not None:
         yield _runbooks(settings.runbooks.beside(file))
     if settings.changes is not None:
@@ -159,7 +159,7 @@ def _repository(place: Path) -> Finding:
 
 
 async def _foreign(name: str, server: ForeignServer) -> Finding:
-    """Whether a foreign server has every tool that the settings name."""
+    """Check that an external MCP server offers every tool that the settings name."""
     from engine.mcp.foreign import offered_by
 
     try:
@@ -173,7 +173,7 @@ async def _foreign(name: str, server: ForeignServer) -> Finding:
 
 
 async def _state(service: str, binding: LocalBinding, *, is_job: bool) -> Finding:
-    """Whether the state of a service on this machine can be read, as the actuator will read it."""
+    """Check that the state of a local service can be read, in the same way as the actuator reads it."""
     name = f"state of {service}"
     try:
         seen = await look_at(binding)
@@ -193,7 +193,7 @@ async def _state(service: str, binding: LocalBinding, *, is_job: bool) -> Findin
 
 
 async def _dial(service: str, own: OwnDial) -> Finding:
-    """Whether it can be read where something of a service stands that may be turned."""
+    """Check that the current value of a service's runtime parameter can be read."""
     name = f"dial of {service}"
     try:
         value, is_full = await value_of(own)

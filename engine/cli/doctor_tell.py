@@ -1,4 +1,4 @@
-"""What ``main.py doctor --config FILE`` says of ``[tell]``: would people be reached? It sends nothing."""
+"""The ``[tell]`` checks of ``main.py doctor``: would notifications be delivered? Nothing is sent."""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -15,7 +15,7 @@ from engine.teller.settings import HANDOVER, Orders, Tell
 class _Wants(NamedTuple):
     needed: tuple[str, ...] = ()
     better: tuple[tuple[str, str], ...] = ()
-    """Secrets that need not be there, and what is missing without them."""
+    """Optional secrets, each with the consequence of leaving it out."""
 
 
 _WANTS = {
@@ -33,7 +33,7 @@ _WANTS = {
 
 
 def examine_tell(tell: Tell, handover: Handover | None = None) -> Iterator[Finding]:
-    """Each way with what it lacks; people may be woken by ``handover``, too."""
+    """Check each notification channel and the on-call schedule. ``handover`` also counts as paging."""
     secrets, called = Secrets(tell.secrets), {step.by for step in tell.steps}
     for way in Orders(tell).ways:
         yield from _way(way, tell, secrets)
@@ -65,7 +65,7 @@ def examine_tell(tell: Tell, handover: Handover | None = None) -> Iterator[Findi
 
 
 def examine_handover(handover: Handover) -> Iterator[Finding]:
-    """That it is set up, where it is; it needs no secret."""
+    """Report the ``[handover]`` channel if it is configured. It needs no secret."""
     if Orders(handover=handover).ways:
         yield from _way(HANDOVER, Tell(), Secrets())
 
@@ -96,7 +96,7 @@ def _way(way: str, tell: Tell, secrets: Secrets) -> Iterator[Finding]:
 
 
 def _exposed(secrets: Secrets) -> Iterator[Finding]:
-    """Which secrets lie where more programs read than need to."""
+    """Report secrets in environment variables, which other processes of this user can read."""
     named = [name for name in SECRETS if secrets.is_exposed(name)]
     if named:
         yield Finding(

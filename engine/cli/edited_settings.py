@@ -1,4 +1,4 @@
-"""Settings that a command writes for people: only what the engine reads gets into their file."""
+"""Validation and writing of settings files that commands generate or edit."""
 
 import secrets
 from collections.abc import Callable
@@ -12,15 +12,15 @@ __all__ = ["check", "put"]
 
 
 def check(text: str, file: Path, read: Callable[[Path], object] | None = None) -> None:
-    """Refuse to write what the engine would refuse to ``read``: as settings, unless it is something else.
+    """Check that ``text`` would be accepted by ``read``, which defaults to the settings loader.
 
     Raises:
-        CommandError: says why.
+        CommandError: The text is invalid.
     """
-    # The command that edits settings first looks around, and its help loads nothing of this.
+    # Imported late: discovery and --help do not need the settings loader.
     from engine.settings import read_settings
 
-    # Beside it, since it may name files from where it lies.
+    # In the same directory, because the settings may contain relative paths.
     draft = file.with_name(f"draft-{secrets.token_hex(4)}.toml")
     try:
         draft.write_text(text, encoding="utf-8")
@@ -33,6 +33,6 @@ def check(text: str, file: Path, read: Callable[[Path], object] | None = None) -
 
 
 def put(file: Path, text: str) -> None:
-    """Write ``text`` into ``file`` at once, and say so."""
+    """Write ``text`` to ``file`` atomically and print a confirmation."""
     replace_toml(file, text)
     print(f"wrote {file}", flush=True)

@@ -1,4 +1,4 @@
-"""``main.py engine``: bus, agents, actuator, ledger and stream, without a screen."""
+"""``main.py engine``: runs the bus, agents, actuator, ledger and stream without a UI."""
 
 import argparse
 import os
@@ -32,11 +32,10 @@ __all__ = ["add_arguments", "run"]
 
 DEFAULT_SIZE = 5
 KEY_BYTES = 32
-"""Of an Ed25519 public key."""
+"""Length of an Ed25519 public key."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "--config",
         type=Path,
@@ -120,7 +119,7 @@ def _operator(text: str) -> tuple[AuthorId, bytes]:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Be the engine until standard input ends."""
+    """Run the engine until standard input closes."""
     paths, size = _run_of(args)
     if args.hand_to is not None:
         return _hand_over(args, paths)
@@ -136,15 +135,15 @@ def run(args: argparse.Namespace) -> int:
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.bus:
-        # It deploys nothing and drills nobody: what it would need for that is not on its machine.
+        # No deployments or drills: this machine lacks what they need.
         everybody = [agent for agent, _ in swarm_of(size)]
         abroad = Abroad(args.bus, args.actuator, dict(args.operator))
         engine = run_engine(paths, size, everybody, listen, abroad=abroad)
     else:
-        # main.py hands both in: the engine knows of no cloud and of no fault.
+        # main.py injects both, so the engine does not depend on cloud or fault-injection code.
         deployer, drills = args.make_deployer(), args.make_drills(paths)
         engine = run_engine(paths, size, args.elsewhere, listen, deployer, drills)
-    release_running()  # Before another one can be installed.
+    release_running()  # Record the running release before another one can be installed.
     registration = _register(args, paths)
     try:
         code = run_part(engine, event_loop.run)
@@ -160,7 +159,7 @@ def _register(args: argparse.Namespace, paths: RunPaths) -> Path | None:
     if args.config is not None:
         return runs.register(paths, os.getpid())
     if not paths.settings.exists():
-        return None  # The demonstration's launcher has registered it.
+        return None  # The demo's launcher has registered it.
     try:
         registration = runs.register(paths, os.getpid())
     except OSError as error:
@@ -172,10 +171,10 @@ def _register(args: argparse.Namespace, paths: RunPaths) -> Path | None:
 
 
 def _be_the_only_one(paths: RunPaths) -> None:
-    """Keep others from watching the run at ``paths`` too, for as long as this process lives.
+    """Lock the data directory against other engines until this process exits.
 
     Raises:
-        CommandError: an engine watches it already.
+        CommandError: Another engine already holds the lock.
     """
     paths.make_private(paths.engine)
     if take(paths.engine):
@@ -200,7 +199,7 @@ def _hand_over(args: argparse.Namespace, paths: RunPaths) -> int:
 
 
 def _run_of(args: argparse.Namespace) -> tuple[RunPaths, int]:
-    """The run's files and the swarm's size, prepared from ``--config`` where it is given."""
+    """Return the data directory paths and the swarm size. Prepare the directory from ``--config``, if given."""
     if bool(args.bus) != (args.actuator is not None):
         raise CommandError("--bus and --actuator belong together: name both, or none", exit_code=2)
     if args.operator and not args.bus:
@@ -219,7 +218,7 @@ def _run_of(args: argparse.Namespace) -> tuple[RunPaths, int]:
         root = args.run_dir or run_folder(args.config)
         paths = RunPaths(root, private_of(args)).make()
         if not args.bus and args.hand_to is None:
-            _be_the_only_one(paths)  # Before its files are written anew.
+            _be_the_only_one(paths)  # Lock before rewriting its files.
         notes = list(waiting(paths, args.config).lines(args.config))
         settings = prepare(args.config, paths)
         if not args.operator:
@@ -231,7 +230,8 @@ def _run_of(args: argparse.Namespace) -> tuple[RunPaths, int]:
         raise CommandError(f"{args.config}: {error}", exit_code=2) from None
     if notes:
         print(*notes, sep="\n")
-    # Who shares the folder with other machines finds the engine by its being alive on this one.
+    # With a data directory that other machines share, the console finds the engine through the
+    # local registry.
     screens = f"main.py console --run-dir {root}" if paths.apart is None else "main.py console"
     print(f"run folder {root}; screens: {screens}", flush=True)
     if ends_with_terminal():

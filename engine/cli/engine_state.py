@@ -1,4 +1,4 @@
-"""Reading an engine's screen state from a command."""
+"""Reads an engine's current UI state, for CLI commands."""
 
 import asyncio
 from collections.abc import Callable

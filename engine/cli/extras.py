@@ -1,7 +1,8 @@
-"""Installs what a command needs beside the base, pinned, into the environment that runs it.
+"""Installs the pinned optional packages (extras) that a command needs.
 
-An installed copy lives in an environment that is not ours, may not be written, or is a part of a cache: what it
-needs lies in a folder of our own, where this process and those that it starts look last.
+In a checkout they go into the current environment. An installed copy's environment may be shared,
+read-only or part of a cache, so its extras go into a separate directory. That directory is appended
+to the import path of this process and its children.
 """
 
 import importlib
@@ -30,32 +31,32 @@ OF_PIP = {
     "PIP_RETRIES": "1",
     "PIP_ROOT_USER_ACTION": "ignore",
 }
-"""How it is asked, unless the user has said otherwise: without a network it would try for a minute."""
+"""Defaults for pip, which the user's environment overrides. Offline, pip would retry for a minute."""
 
 __all__ = ["ensure", "installer", "installing", "missing"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PINS = REPOSITORY / "requirements"
 ENTRY = "incident_commander:run"
-"""What the command of an installed copy calls."""
+"""The console-script entry point of an installed copy."""
 
 
 def missing(packages: Iterable[str]) -> list[str]:
-    """Those of ``packages`` (names to import) that are not installed."""
+    """Return the import names in ``packages`` that are not installed."""
     return [name for name in packages if not _is_installed(name)]
 
 
 def _is_installed(package: str) -> bool:
     try:
         return importlib.util.find_spec(package) is not None
-    except ModuleNotFoundError:  # What it is a part of is missing as well.
+    except ModuleNotFoundError:  # The parent package is missing too.
         return False
 
 
 def installing(extras: Iterable[str] = ()) -> str:
-    """The command that completes an installed copy, and adds ``extras`` to it.
+    """Return the shell command that completes an installed copy and adds ``extras``.
 
-    It names our package as it was installed here: by its address, or as the index has it that it came from.
+    The command uses the source that this copy was installed from: a URL or a package index.
     """
     extras = tuple(extras)
     ours = _distribution()
@@ -64,8 +65,8 @@ def installing(extras: Iterable[str] = ()) -> str:
     wanted = f"{ours.name}[{','.join(extras)}]" if extras else ours.name
     wanted = shlex.quote(wanted + _origin(ours))
     if Path(sys.prefix).parent.name.startswith("archive-v"):
-        # The environment of `uvx` is a part of its cache: another one is asked for, none is changed.
-        # So this command is to be run there.
+        # A `uvx` environment is part of its cache and must not be changed, so rerun this command in
+        # a new one.
         return f"uvx --from {wanted} {shlex.join((PACKAGE, *sys.argv[1:]))}"
     python = shlex.quote(sys.executable)
     if importlib.util.find_spec("pip") is None:
@@ -83,19 +84,19 @@ def install_elsewhere() -> str:
         source = unquote(urlsplit(json.loads(ours.read_text("direct_url.json") or "")["url"]).path)
         name = shlex.quote(f"./{Path(source).name}")
         return f"copy {source} there, then: uv tool install {name}"
-    # The line is sent to another person: leave a password or token in the address out.
+    # This line is sent to another person, so remove any password or token from the URL.
     origin = re.sub(r"(https?://)[^/@]*@", r"\1", origin)
     return f"uv tool install {shlex.quote(ours.name + (origin or f'=={ours.version}'))}"
 
 
 def _distribution() -> importlib.metadata.Distribution | None:
-    """The installed package whose command we are: whoever publishes it names it as he likes."""
+    """Return the distribution that provides our entry point. Its name depends on the publisher."""
     scripts = importlib.metadata.entry_points(group="console_scripts", name=PACKAGE)
     return next((it.dist for it in scripts if it.value == ENTRY), None)
 
 
 def _origin(ours: importlib.metadata.Distribution) -> str:
-    """From where this copy was installed, as a requirement names it; empty if from an index."""
+    """Return the `` @ URL`` suffix for this copy's requirement, or "" if it came from an index."""
     text = ours.read_text("direct_url.json")
     if text is None:
         return ""
@@ -107,15 +108,15 @@ def _origin(ours: importlib.metadata.Distribution) -> str:
 
 
 def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> None:
-    """See to it that ``packages`` can be imported.
+    """Make sure that ``packages`` can be imported.
 
     Args:
-        extras: whose pinned requirements bring them.
-        packages: names to import.
-        install: whether they may be installed.
+        extras: The extras whose pinned requirements provide the packages.
+        packages: Import names.
+        install: Whether missing packages may be installed.
 
     Raises:
-        CommandError: they are missing and may not or cannot be installed.
+        CommandError: Packages are missing, and installing them is not allowed or fails.
     """
     packages, extras = list(packages), list(extras)
     lacking = missing(packages)
@@ -137,7 +138,7 @@ def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> 
 
 
 def _pins_of(extras: Iterable[str]) -> str:
-    """What ``extras`` need beside the base, each with its version and its hashes."""
+    """Return the pinned requirements of ``extras``, with hashes and without the base packages."""
     base = {_name_of(pin) for pin in _pins("base")}
     found = dict.fromkeys(pin for extra in extras for pin in _pins(extra))
     return "\n".join(pin for pin in found if _name_of(pin) not in base)
@@ -153,18 +154,18 @@ def _name_of(pin: str) -> str:
 
 
 def _see_to_our_folder(extras: list[str], said: str, *, install: bool) -> None:
-    """Look into the folder with what ``extras`` need, which is filled the first time.
+    """Add the cache directory for ``extras`` to the import path, installing into it on first use.
 
     Raises:
-        CommandError: it is not there, and may not or cannot be filled.
+        CommandError: The directory is missing, and installing is not allowed or fails.
     """
     remedy = installing(extras)
     if not all((PINS / f"{extra}.txt").is_file() for extra in extras):
         raise CommandError(f"{said}: {remedy}")
-    import platformdirs  # `doctor` imports this module where nothing is installed.
+    import platformdirs  # `doctor` imports this module even without dependencies.
 
     pins = _pins_of(extras)
-    # A package fits one Python and one kind of processor.
+    # Packages are specific to a Python version and a CPU architecture.
     fits = sha256(f"{sysconfig.get_platform()} {pins}".encode()).hexdigest()[:12]
     name = "-".join((*extras, sys.implementation.cache_tag or "", fits))
     folder = platformdirs.user_cache_path("incident-commander") / "extras" / name
@@ -186,20 +187,20 @@ def _see_to_our_folder(extras: list[str], said: str, *, install: bool) -> None:
 
 
 def _fill(folder: Path, pins: str, said: str, remedy: str) -> None:
-    """Have ``pins`` in ``folder``, all of them or none."""
+    """Install ``pins`` into ``folder`` atomically."""
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix="part-") as scratch:
         whole = Path(scratch, "packages")
         _install(pins, said, remedy, "--no-deps", "--target", str(whole))
-        # If another process was quicker, its folder is as good.
+        # If another process finished first, use its directory.
         with suppress(OSError):
             whole.rename(folder)
 
 
 def _install(pins: str, said: str, remedy: str, *options: str) -> None:
-    """Have an installer bring ``pins``; what it does is seen.
+    """Install ``pins`` and show the installer's output.
 
     Raises:
-        CommandError: there is none, or it could not.
+        CommandError: There is no installer, or it failed.
     """
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "pins.txt")
@@ -213,20 +214,20 @@ def _install(pins: str, said: str, remedy: str, *options: str) -> None:
 
 
 def installer(remedy: str) -> list[str]:
-    """What installs packages for this Python: its own pip, uv, or the pip that every Python brings along.
+    """Return the install command for this Python: its pip, else uv, else the bundled pip wheel.
 
     Raises:
-        CommandError: there is none of them.
+        CommandError: None of them is available.
     """
     if importlib.util.find_spec("pip") is not None:
         return [sys.executable, "-m", "pip", "install"]
-    # `uvx` says in UV where it lies.
+    # `uvx` sets UV to the path of uv.
     uv = os.environ.get("UV") or shutil.which("uv")
     if uv is not None:
         return [uv, "pip", "install", "--python", sys.executable]
     bundled = importlib.util.find_spec("ensurepip")
     own = Path(bundled.origin).with_name("_bundled") if bundled and bundled.origin else None
-    # Debian and Fedora keep it elsewhere.
+    # Debian and Fedora store the wheel in another directory.
     folder = sysconfig.get_config_var("WHEEL_PKG_DIR") or own
     for wheel in Path(folder).glob("pip-*.whl") if folder else ():
         return [sys.executable, str(wheel / "pip"), "install"]

@@ -1,11 +1,11 @@
-"""What an examination found: one thing, whether it works, and the command that mends it."""
+"""The result type of the ``doctor`` checks."""
 
 from dataclasses import dataclass
 from enum import Enum
 
 
 class Status(Enum):
-    """How a finding is: glyph and word, never a colour alone."""
+    """The status of a finding. It is shown as a symbol and a word, never by colour alone."""
 
     OK = ("✓", "ok")
     WARN = ("▲", "warn")
@@ -14,21 +14,21 @@ class Status(Enum):
 
     @property
     def glyph(self) -> str:
-        """One character."""
+        """The one-character symbol for this status."""
         return self.value[0]
 
     @property
     def word(self) -> str:
-        """The same for those who cannot see the character."""
+        """The status as a word, for readers who cannot see the symbol."""
         return self.value[1]
 
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing that was looked at."""
+    """The result of one ``doctor`` check."""
 
     name: str
     status: Status
     detail: str
     mend: str = ""
-    """The command that mends it; empty when nothing is missing."""
+    """The command that fixes the problem. Empty if there is no problem."""

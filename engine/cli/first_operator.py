@@ -21,10 +21,10 @@ RETRY_S = 2.0
 
 
 async def enrol_first(where: RunPaths | Afar) -> None:
-    """Have the engine appoint this user's key, and wait until the key takes effect.
+    """Register this user's key as the first operator, and wait until it takes effect.
 
     Raises:
-        CommandError: the engine does not name this key, has operators already, or has no quorum.
+        CommandError: The engine is not configured with this key, already has operators, or has no quorum.
     """
     if not isinstance(where, Afar):
         raise CommandError(
@@ -49,7 +49,7 @@ async def enrol_first(where: RunPaths | Afar) -> None:
 
 
 async def _other_operators(afar: Afar) -> list[str] | None:
-    """Return the other operators; None while this user is not one."""
+    """Return the other operators' names, or None if this user is not an operator yet."""
     try:
         standing = await standing_of(Asking(afar))
     except NotAdmitted:

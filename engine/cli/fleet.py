@@ -1,4 +1,4 @@
-"""``main.py fleet``: the services that are looked after, and another fleet, by an ordered change."""
+"""``main.py fleet``: shows the monitored services, and changes them through the ledger."""
 
 import argparse
 from collections.abc import Callable, Iterator
@@ -32,13 +32,12 @@ __all__ = ["add_arguments", "run"]
 
 WITHIN_S = 90.0
 CONNECTED = "incident-commander.toml"
-"""What ``main.py connect`` writes."""
+"""The settings file that ``main.py connect`` writes by default."""
 MAX_PLACE_BYTES = 4 << 10
-"""Of a path, which Linux keeps as short."""
+"""Maximum length of a file path on Linux."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "word",
         nargs="?",
@@ -67,10 +66,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Show the fleet of a run, or have another one ordered.
+    """Show the instance's fleet, or change it.
 
     Raises:
-        CommandError: the file is wrong, the engine does not answer, or the order does not count.
+        CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
     if args.word == "alias":
         call_service(args.file or "", args.name or "", args.config, args.run_dir)
@@ -112,12 +111,13 @@ def call_service(
     run_dir: Path | None = None,
     tell: Callable[[str], None] | None = None,
 ) -> None:
-    """Write into the settings that ``service`` is also called ``alias``, and have their run know it.
+    """Add ``alias`` to ``service`` in the settings, and apply it to the instance that uses them.
 
-    Without ``config`` these are the file of ``connect`` here, else what the run was started with.
+    ``config`` defaults to the file that ``connect`` wrote in the working directory, or else to the
+    file that the instance was started with.
 
     Raises:
-        CommandError: there is no such service, or another one has that name.
+        CommandError: There is no such service, or another service has that name.
     """
     if not alias:
         raise CommandError("who is called what? as in: alias orders orders-api", exit_code=2)
@@ -146,17 +146,19 @@ def call_service(
     elif taken != known or goes_by_it is None:
         raise CommandError(f"{alias} is {taken} already", exit_code=2)
     if goes_by_it is not None:
-        # Also where it was written before, and could not be ordered then.
+        # Also applies an alias that an earlier attempt wrote to the file but failed to apply.
         run_errand(partial(_have_known, goes_by_it, known, alias, tell))
         return
     tell(f"counts from the next start on; where a run goes on: main.py fleet set {config}")
 
 
 def answer(run_dir: Path, service: str, name: str) -> str:
-    """What came of a person's word that ``name`` in the telemetry of a run is ``service``, or none of his.
+    """Map the telemetry name ``name`` to ``service``, and return a message for the user.
+
+    If ``service`` is empty, the name is ignored from now on.
 
     Raises:
-        CommandError: it cannot be ordered, or written into the settings.
+        CommandError: The change cannot be applied or written to the settings.
     """
     if not service:
         add_other_name(RunPaths(run_dir), name)
@@ -171,7 +173,7 @@ def _say(line: str) -> None:
 
 
 def _settings_here(run_dir: Path | None) -> Path:
-    """The settings that are meant where none are named."""
+    """Return the settings file to use when ``--config`` is not given."""
     here = Path(CONNECTED)
     if run_dir is None and here.exists():
         return here
@@ -180,7 +182,7 @@ def _settings_here(run_dir: Path | None) -> Path:
 
 
 def _own_settings(paths: RunPaths) -> Path | None:
-    """The user's own file that the run at ``paths`` goes by; None for a rehearsal's."""
+    """Return the user's settings file that the instance was started with, or None for a demo."""
     try:
         return Path(text_in(paths.settings_place, MAX_PLACE_BYTES, "start the run anew").strip())
     except (OSError, Malformed):
@@ -188,7 +190,10 @@ def _own_settings(paths: RunPaths) -> Path | None:
 
 
 def _goes_by(paths: RunPaths, config: Path, text: str) -> bool:
-    """Whether a run was started with ``config``, or with the same ``text`` by a release that noted no place."""
+    """Check whether the instance was started with the file ``config``.
+
+    Older releases did not record the path, so their stored settings are compared with ``text``.
+    """
     own = _own_settings(paths)
     if own is not None:
         return own == config.resolve()
@@ -198,7 +203,7 @@ def _goes_by(paths: RunPaths, config: Path, text: str) -> bool:
 async def _have_known(
     paths: RunPaths, service: str, alias: str, tell: Callable[[str], None]
 ) -> None:
-    """Have one alias ordered, and nothing else that people may have changed in their file since."""
+    """Apply one alias to the running instance, without any other edits in the settings file."""
     asking = Asking(paths)
     standing = await standing_of(asking)
     if standing.fleet.spec(service) is None:
@@ -216,7 +221,7 @@ async def _have_known(
 
 
 async def _have_called(asking: Asking, caller: str, callee: str) -> None:
-    """Have it ordered that one service calls another, wherever both stand."""
+    """Record in the fleet that ``caller`` calls ``callee``. They may run on different nodes."""
     standing = await standing_of(asking)
     fleet = standing.fleet
     names = ServiceNames.of(fleet.service)
@@ -240,7 +245,7 @@ async def _show(asking: Asking) -> None:
 
 
 def in_words(fleet: Manifest) -> Iterator[str]:
-    """The fleet, a service a line."""
+    """Yield a description of the fleet, with one line per service."""
     yield f"{fleet.name}: {len(fleet.service)} services"
     width = max(len(spec.name) for spec in fleet.service)
     for spec in fleet.service:
@@ -251,7 +256,7 @@ def in_words(fleet: Manifest) -> Iterator[str]:
 
 
 def _with_trust(wanted: Manifest, before: Manifest) -> Manifest:
-    """``wanted`` with what the swarm may do where the file does not say it."""
+    """Return ``wanted``, keeping each service's modes from ``before`` if the file sets none."""
     old = {spec.name: spec.may for spec in before.service}
     services = tuple(
         msgspec.structs.replace(spec, may=spec.may or old.get(spec.name, {}))
@@ -263,7 +268,7 @@ def _with_trust(wanted: Manifest, before: Manifest) -> Manifest:
 async def _arrange(
     asking: Asking, paths: RunPaths, file: Path, wanted: Manifest, settings: Settings
 ) -> None:
-    from engine.cli.taken_up import take_up  # Only beside the run.
+    from engine.cli.taken_up import take_up  # Needs a local instance.
 
     before = await standing_of(asking)
     wanted = with_places(_with_trust(wanted, before.fleet), before.fleet)
@@ -285,9 +290,9 @@ async def _order(
     wanted: Manifest,
     tell: Callable[[str], None],
 ) -> None:
-    """Have the fleet ``wanted`` ordered, which is watched by ``settings``, and wait until it counts."""
+    """Store ``settings``, submit the fleet ``wanted``, and wait until the change takes effect."""
     former = paths.settings.read_bytes() if paths.settings.exists() else None
-    # First: whoever sees the new epoch begin reads how its fleet is watched.
+    # Write the settings first, because processes read them as soon as the new epoch begins.
     replace_file(paths.settings, settings)
     try:
         ordered = await have_ordered(asking, fleet_order(before, wanted), WITHIN_S)

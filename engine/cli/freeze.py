@@ -1,8 +1,9 @@
-"""``main.py freeze`` and ``main.py thaw``: stop and resume all automation, quorum or not.
+"""``main.py freeze`` and ``main.py thaw``: stop and resume all automation, even without a quorum.
 
-The operator's signed word goes straight to the actuator's own socket, which needs neither quorum nor
-bus. Then it goes to the log too, as far as that can be reached, so that agents and screens know.
-On a node, ``freeze`` is signed with the node's key and needs no engine (``engine.cli.freeze_nodes``).
+The operator's signed command goes straight to the actuator's socket, which needs neither a quorum
+nor the bus. It is then submitted to the log, if that is reachable, so that agents and UI clients
+see it. On a node, ``freeze`` is signed with the node's key and needs no engine
+(``engine.cli.freeze_nodes``).
 """
 
 import argparse
@@ -33,13 +34,12 @@ from engine.stream.link import NotFound
 from engine.stream.state import NodeRole, ScreenState
 
 LOG_WITHIN_S = 5.0
-"""The actuator has obeyed already: a log that cannot be reached shall not keep anybody waiting."""
+"""Time limit for submitting to the log. It is short because the actuator has already complied."""
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     add_which_engine(parser)
     parser.add_argument(
         "--actuator",
@@ -54,7 +54,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Freeze or thaw, as the command was called."""
+    """Freeze or unfreeze, depending on the command name."""
     node = _node_here(args)
     if node is not None and args.run_dir is not None:
         return _say_on_node(node, args)
@@ -84,7 +84,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _node_here(args: argparse.Namespace) -> list[Path] | None:
-    """Return the data directories of this host's nodes, unless the options name something else."""
+    """Return the data directories of this host's nodes, or None if the options select another target."""
     if args.actuator or args.key or args.connect:
         return None
     if args.run_dir is not None:
@@ -93,7 +93,7 @@ def _node_here(args: argparse.Namespace) -> list[Path] | None:
 
 
 def _say_on_node(folders: list[Path], args: argparse.Namespace) -> int:
-    from engine.cli.freeze_nodes import freeze_from_node  # Only a node can load it.
+    from engine.cli.freeze_nodes import freeze_from_node  # Importable only on a node.
     from engine.places.membership import Papers
 
     if args.command != "freeze":
@@ -111,7 +111,7 @@ def _say_on_node(folders: list[Path], args: argparse.Namespace) -> int:
 
 
 def _say_afar(afar: Afar, args: argparse.Namespace, node: list[Path] | None) -> int:
-    """Have the engine there pass the word on, to the actuator first and then to the log."""
+    """Send the command to a remote engine, which forwards it to the actuator and then to the log."""
     if args.actuator or args.key:
         raise CommandError(
             "--actuator and --key need a run's folder here: add --run-dir DIR", exit_code=2
@@ -138,7 +138,7 @@ def _say_afar(afar: Afar, args: argparse.Namespace, node: list[Path] | None) -> 
 
 
 async def _confirm_afar(afar: Afar, *, frozen: bool) -> None:
-    """Print which nodes have confirmed to the engine."""
+    """Print which nodes have confirmed the command to the remote engine."""
 
     def result(state: ScreenState) -> dict[str, bool]:
         nodes = (it for it in state.nodes.values() if it.role is NodeRole.NODE)
@@ -164,7 +164,7 @@ async def _say(
         print(f"{answer.words} ({':'.join(map(str, actuator))}; the log is not told)", flush=True)
         return answer
     answer = read_answer(await knock(paths.freeze_socket, command.payload))
-    # Said at once: whoever freezes must not wait for a log that may be out of reach.
+    # Print at once, so that the operator does not wait for a log that may be unreachable.
     print(f"{answer.words} ({paths.root})", flush=True)
     if not answer.refused:
         try:
@@ -180,14 +180,15 @@ async def _say(
 
 async def _record(paths: RunPaths, operator: Operator, signed: bytes, *, frozen: bool) -> None:
     """Publish the command to the nodes and the agents, and print which nodes confirm it."""
-    # There is one only where the run is. On a busy machine the import takes seconds, which are not the bus's.
+    # Installed only where an instance runs. The import takes seconds on a busy machine, so it is
+    # outside the timeout.
     from engine.bus.nats import NatsBus
 
     async with asyncio.timeout(LOG_WITHIN_S):
         bus = await NatsBus.connect(paths.bus_credential(operator.name))
     try:
         async with asyncio.timeout(LOG_WITHIN_S):
-            # Hands at other places hear it at once, too, and need no quorum for it either.
+            # Actuators on other nodes also receive it at once, without a quorum.
             await bus.publish(f"freeze.{operator.name}", signed)
             await bus.publish(f"submit.{operator.name}", signed)
             await bus.flush()

@@ -1,4 +1,4 @@
-"""Which nodes have confirmed a freeze or an unfreeze."""
+"""Collects and prints the nodes' confirmations of a freeze or an unfreeze."""
 
 import asyncio
 import sys
@@ -28,7 +28,7 @@ REPEAT_EVERY_S = 0.25
 
 
 def newest_constitution(paths: RunPaths) -> Genesis:
-    """Return the configuration of the newest epoch that is proved in the data directory."""
+    """Return the configuration of the newest epoch that the data directory has proof of."""
     return read_charters(paths.charters, read_genesis(paths.genesis), Ed25519Verifier())[-1]
 
 
@@ -51,7 +51,7 @@ def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
 
 
 class Confirmations:
-    """The signed freeze states that actuators publish while a command waits."""
+    """Collects the signed freeze states that actuators publish, while a command waits for them."""
 
     def __init__(self, constitution: Genesis) -> None:
         """Expect a state from each actuator of ``constitution``."""
@@ -59,7 +59,7 @@ class Confirmations:
         self.statuses: dict[AuthorId, FreezeStatus] = {}
 
     async def listen(self, bus: Bus) -> None:
-        """Collect states from now on."""
+        """Subscribe to the freeze states on the bus."""
         await bus.subscribe(f"{FREEZE_SUBJECT}.*", self._receive)
 
     def _receive(self, _subject: str, payload: bytes) -> None:
@@ -76,7 +76,7 @@ class Confirmations:
         }
 
     async def wait(self, *, frozen: bool, counter: int, known: AuthorId) -> dict[str, bool]:
-        """Return the result when it is complete or the time is up; ``known`` has confirmed directly."""
+        """Wait until all nodes confirm or the timeout expires. ``known`` has already confirmed directly."""
         deadline_s = asyncio.get_running_loop().time() + CONFIRM_TIMEOUT_S
         while True:
             result = self.result(frozen=frozen, counter=counter) | {node_name(known): True}

@@ -36,7 +36,7 @@ from engine.vocabulary import Signed
 __all__ = ["NodeFreeze", "freeze_from_node"]
 
 CONNECT_TIMEOUT_S = 15.0
-"""Each bus server on a host that is down takes up to five seconds of it."""
+"""Time limit for connecting to the bus. Each unreachable server uses up to five seconds of it."""
 
 
 class NodeFreeze:

@@ -1,4 +1,4 @@
-"""``main.py hindsight``: what the swarm would have seen, said and proposed in a past that a Prometheus server has."""
+"""``main.py hindsight``: runs a backtest of detection and diagnosis on Prometheus history."""
 
 import argparse
 import asyncio
@@ -35,15 +35,14 @@ __all__ = ["add_arguments", "run"]
 REPORT, SETTINGS = "hindsight.html", "hindsight.toml"
 FORMATS = {".html": "HTML", ".md": "Markdown", ".json": "JSON"}
 HABIT_STEPS = 720
-"""Of the stretch before, so that each can be judged by itself: half a day, a value a minute."""
+"""Samples taken from the previous chunk so that each chunk can be analysed alone: 12 hours at one a minute."""
 ROUNDED_S = 7_200
-"""How far back samples go is known by the hour."""
+"""Tolerance for the start of the server's data, which is known only to the hour."""
 LEAST_SPAN_S = 1_800
-"""What is shorter teaches no habit."""
+"""Minimum period. A shorter one is not enough to learn a baseline."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "--prometheus",
         required=True,
@@ -127,10 +126,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Ask, judge, and write the report.
+    """Query the server, analyse the data and write the report.
 
     Raises:
-        CommandError: the server or a file cannot be used.
+        CommandError: The server or a file cannot be used.
     """
     outs = args.out or [Path(REPORT)]
     _check(args, outs)
@@ -169,7 +168,7 @@ def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
         raise CommandError(
             f"--label: {args.label!r} is no label; as in --label service", exit_code=2
         )
-    # Before an hour's work, not after it.
+    # Check the output paths before a run that may take an hour.
     for option, path in [*(("--out", it) for it in outs), ("--settings", _settings_path(args))]:
         folder = path.absolute().parent
         if path.is_dir() or not folder.is_dir():
@@ -212,9 +211,9 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
         raise CommandError(
             "--since: at least half an hour has to lie behind it, as in --since 30d", exit_code=2
         )
-    # First: whoever waits for minutes wants to hear of a wrong file before.
+    # Read these first, so that an invalid file is reported before minutes of querying.
     brought = Brought(args.releases, args.pages)
-    # The settings name it too, and may be used from another folder.
+    # Absolute, because the path goes into settings that may be used from another directory.
     token_file = str(Path(args.token_file).absolute()) if args.token_file else ""
     server = Server(args.prometheus, (), token_file=token_file, tenant=args.tenant)
     cache = platformdirs.user_cache_path("incident-commander") / "hindsight"
@@ -254,28 +253,28 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     try:
         _write_settings(_settings_path(args), report.settings, past.services)
     finally:
-        # Last: who reads only some of it (``| head``) has the files all the same.
+        # Print last, so that the files are written even if the pipe closes early (``| head``).
         for line in headline(report):
             print(plain(line))
     return 0
 
 
-# --- judging ---------------------------------------------------------------------------------------
+# --- Analysis -------------------------------------------------------------------------------------
 
 
 class _Job(NamedTuple):
-    """A stretch to judge, in a worker."""
+    """One chunk of the period, to be analysed in a worker process."""
 
     kept: "Kept"
     past: "Past"
     place: int
     changes: tuple["Change", ...]
     lines: tuple["Counted", ...] = ()
-    """Of logs, from the beginning of the stretch before on."""
+    """Log line counts, from the start of the previous chunk onwards."""
 
 
 def _reached(source: str, times: Iterable[float]) -> list["Reached"]:
-    """How far back a source goes that has been read."""
+    """Return how far back the data of ``source`` goes."""
     from engine.hindsight.reached import Reached
 
     return [Reached(source, min(times, default=None))]
@@ -284,7 +283,7 @@ def _reached(source: str, times: Iterable[float]) -> list["Reached"]:
 def _judged(
     past: "Past", kept: "Kept", changes: Sequence["Change"], lines: Sequence["Counted"]
 ) -> list["Noticed"]:
-    """Every stretch, on all cores."""
+    """Analyse all chunks in parallel and merge the results."""
     from engine.cli.cores import spread
     from engine.hindsight.judging import merged
     from engine.hindsight.lines import between
@@ -316,7 +315,7 @@ def _judge(job: _Job) -> list["Noticed"]:
 
 
 def _grids(job: _Job) -> Iterator["Grid"]:
-    """The stretch, after the end of the one before."""
+    """Yield the end of the previous chunk's samples, then this chunk's samples."""
     from engine.hindsight.answers import on_grid
 
     plan = job.past.plan
@@ -334,7 +333,7 @@ def _grids(job: _Job) -> Iterator["Grid"]:
 def _beside(
     past: "Past", kept: "Kept", names: "ServiceNames"
 ) -> tuple[list["Telling"], int, list["Change"]]:
-    """Alerts that fired, how many more there were, and starts of services."""
+    """Return the alerts that fired, the number of alerts left out, and the service starts."""
     from engine.hindsight.asked import ALERTS
     from engine.hindsight.tellings import alerts_of, firings, starts_of
 
@@ -349,7 +348,7 @@ def _beside(
     return *alerts_of(fired, plan.step_s), starts_of(started, plan.label)
 
 
-# --- telling ---------------------------------------------------------------------------------------
+# --- Report ---------------------------------------------------------------------------------------
 
 
 def _basis(
@@ -401,7 +400,7 @@ def _settings(
     starts: Sequence["Change"],
     told: Sequence["Telling"],
 ) -> str:
-    """What is recommended for this fleet."""
+    """Return the recommended settings for this fleet as TOML."""
     from engine.hindsight.answers import on_grid
     from engine.hindsight.settings_text import (
         Limit,
@@ -462,7 +461,7 @@ def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
 
 
 class _Progress:
-    """One line: rewritten on a terminal, every tenth part elsewhere."""
+    """A progress line. It is rewritten in place on a terminal, and otherwise printed every 10 %."""
 
     def __init__(self, what: str) -> None:
         self._what, self._told = what, 0

@@ -1,4 +1,4 @@
-"""``main.py incident``: past incidents, listed, told, and exported as postmortems."""
+"""``main.py incident``: lists and shows past incidents, and exports them as postmortems."""
 
 import argparse
 import csv
@@ -33,18 +33,17 @@ __all__ = ["add_arguments", "add_place", "newest_run", "run", "terminal_width"]
 
 STDOUT = "-"
 MAX_TEMPLATE_BYTES = 1 << 20
-"""Of a postmortem's template, with a picture in it."""
+"""Maximum size of a postmortem template. It allows for an embedded image."""
 LEAST_WIDTH, WIDEST = 60, 140
-"""Of a story on a terminal."""
+"""Minimum and maximum width of an incident's text on a terminal."""
 _NOISE = frozenset({"claimed", "unfounded"})
-"""What only one agent has seen."""
+"""Statuses of incidents that only one agent has observed."""
 MAX_NAMED = 5
 _COLUMNS = ("incident", "began", "took", "status", "what", "repair")
 _CSV = ("key", "title", "status", "opened", "closed", "service", "kind", "repair")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     actions = parser.add_subparsers(dest="action", metavar="list|show|export", required=True)
     listing = actions.add_parser("list", help="past and open incidents, the newest first")
     listing.add_argument("words", nargs="*", metavar="WORD", help="all of them stand in it")
@@ -101,7 +100,7 @@ def _add_incident(parser: argparse.ArgumentParser) -> None:
 
 
 def add_place(parser: argparse.ArgumentParser, *, elsewhere: bool = False) -> None:
-    """Declare by which a command finds a ledger; maybe ``elsewhere``, at an engine that knows its user's key."""
+    """Add the options that select a ledger. With ``elsewhere``, also add ``--connect``."""
     place = parser.add_mutually_exclusive_group()
     place.add_argument(
         "--run-dir",
@@ -115,10 +114,10 @@ def add_place(parser: argparse.ArgumentParser, *, elsewhere: bool = False) -> No
 
 
 def run(args: argparse.Namespace) -> int:
-    """List, show or export.
+    """List, show or export incidents.
 
     Raises:
-        CommandError: there is no such ledger or incident, or a file is wrong.
+        CommandError: There is no such ledger or incident, or a file is invalid.
     """
     if (code := read_there(args)) is not None:
         return code
@@ -142,7 +141,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def terminal_width(piped: int) -> int:
-    """Columns of the terminal, here or where somebody has asked from; ``piped`` where there is none."""
+    """Return the width of the local or remote user's terminal, or ``piped`` if there is none."""
     if sys.stdout.isatty():
         return shutil.get_terminal_size().columns
     asked = os.environ.get(ASKED_FROM, "")
@@ -156,10 +155,10 @@ def _progress(line: str) -> None:
 
 
 def newest_run() -> Path:
-    """The folder of the newest live run; where none lives, of the one whose ledger was written last.
+    """Return the data directory of the newest running instance, or else the one with the newest ledger.
 
     Raises:
-        CommandError: there is none at all.
+        CommandError: No data directory was found.
     """
     live = runs.live_runs()
     if live:
@@ -175,10 +174,10 @@ def newest_run() -> Path:
 
 
 def _chosen(rows: Sequence[PastIncident], wanted: str | None) -> str:
-    """The key of the incident that is meant.
+    """Return the key of the incident ``wanted``, or of the newest confirmed incident if it is None.
 
     Raises:
-        CommandError: there is none, or several are.
+        CommandError: No incident matches, or several do.
     """
     if wanted is None:
         founded = [row for row in rows if row.status not in _NOISE]
@@ -192,7 +191,7 @@ def _chosen(rows: Sequence[PastIncident], wanted: str | None) -> str:
     raise CommandError(f"{wanted!r} is no incident here; the newest are: {known}", exit_code=2)
 
 
-# --- a list ---------------------------------------------------------------------------------------
+# --- Listing --------------------------------------------------------------------------------------
 
 
 def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) -> None:
@@ -253,7 +252,7 @@ def _write(target: str, text: str) -> None:
         replace_file(Path(target), text)
 
 
-# --- one of them ----------------------------------------------------------------------------------
+# --- Single incident ------------------------------------------------------------------------------
 
 
 def _tell(past: "Past", key: str, args: argparse.Namespace) -> None:
@@ -294,7 +293,7 @@ def _template(path: Path | None) -> str | None:
 
 
 def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
-    """Write each certificate, and for those of later epochs the charters with the keys of then."""
+    """Write each certificate to ``folder``, with the epoch configurations needed to verify it."""
     from engine.ledger.charters import CHARTERS
     from engine.postmortem.sections import certificate_file
 

@@ -1,4 +1,4 @@
-"""``main.py join``: makes this machine a place of a swarm that runs elsewhere, and is that place."""
+"""``main.py join``: joins this machine to a remote swarm as a node, and runs the node."""
 
 import argparse
 import os
@@ -24,7 +24,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "word",
         nargs="*",
@@ -95,10 +94,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _server_address(text: str) -> str:
-    """An address of a server of the bus, to whom others come at the next port.
+    """Parse a bus server address. The server also uses the next port, for other servers.
 
     Raises:
-        ArgumentTypeError: it is none, or there is no next port.
+        ArgumentTypeError: The address is invalid, or its port is 65535.
     """
     try:
         address = address_of(text)
@@ -110,10 +109,11 @@ def _server_address(text: str) -> str:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Join, and be the place until Ctrl-C.
+    """Join the swarm and run the node until Ctrl-C.
 
     Raises:
-        CommandError: the word is none, the engine does not answer, or nothing runs here.
+        CommandError: The invitation or token is invalid, the engine does not respond, or no service
+            runs here.
     """
     try:
         word = _word(args)
@@ -123,7 +123,7 @@ def run(args: argparse.Namespace) -> int:
             return _be(_only_place())
         from engine.cli import (
             joining,
-        )  # With all that looks around: a place that only runs is small.
+        )  # It loads all of discovery, which a running node does not need.
 
         papers = joining.become_place(word, args) if word else _only_place()
         if not word and (args.look or args.outside):
@@ -144,7 +144,7 @@ def run(args: argparse.Namespace) -> int:
         print("the node is already running", flush=True)
         return 0
     if not args.no_start:
-        # Ourselves again, without all that is not needed any more.
+        # Re-execute to free the modules that only joining needed.
         argv = [sys.executable, str(MAIN), "join"]
         os.execv(argv[0], argv)  # noqa: S606
     print("start the node with: main.py join", flush=True)
@@ -152,7 +152,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _word(args: argparse.Namespace) -> str:
-    """Return the line or token that was given; empty if there is none."""
+    """Return the invitation or token that was given, or "" if there is none."""
     if args.token_file is None:
         word = " ".join(args.word)
     elif args.word:
@@ -170,7 +170,7 @@ def _word(args: argparse.Namespace) -> str:
 
 
 def _noted(papers: Papers, args: argparse.Namespace) -> bool:
-    """Note what has changed for the place that this machine is; whether its process runs, and takes it up."""
+    """Store a new engine or bus address. Return True if the running node process will pick it up."""
     if args.at:
         papers.find_engine(args.at)
     if args.bus:
@@ -185,7 +185,7 @@ def _noted(papers: Papers, args: argparse.Namespace) -> bool:
 def _be(papers: Papers) -> int:
     from engine.places.outside_watcher import outpost_at, run_outpost
 
-    if "JOURNAL_STREAM" not in os.environ:  # Under systemd, programs read the lines.
+    if "JOURNAL_STREAM" not in os.environ:  # Under systemd, keep machine-readable logs.
         log_plain_text()
     watching = outpost_at(papers.paths)
     if watching is not None:

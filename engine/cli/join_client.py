@@ -31,25 +31,25 @@ __all__ = ["DEFAULT_TIMEOUT_S", "Credential", "JoinClient", "what_runs"]
 DEFAULT_TIMEOUT_S = 600
 RETRY_S = 1.0
 MAX_REFUSALS = 5
-"""Refusals in a row after which a race with an epoch change or another node is ruled out."""
+"""Number of consecutive rejections that rules out a race with an epoch change or another node."""
 MAX_SERVICES_BYTES = MAX_COMMAND_BYTES * 3 // 4 - 1_024
-"""What fits into one command as base64, beside keys, names and signatures."""
+"""Maximum size of the service list: what fits in one command as base64, with keys, names and signatures."""
 
 
 class Credential(NamedTuple):
-    """What lets a node in until its own key takes effect: a one-time line or a join token."""
+    """The one-time invitation or join token that authenticates a node until its own key takes effect."""
 
     invitation: Invitation
     is_token: bool
 
     @property
     def signer(self) -> Ed25519Signer:
-        """The key in the line or token."""
+        """The key in the invitation or token."""
         return Ed25519Signer.from_seed(self.invitation.seed)
 
     @property
     def refusal(self) -> str:
-        """The error for when the engine does not accept that key."""
+        """The error message to show if the engine rejects this credential."""
         if self.is_token:
             return token_refusal(self.invitation.person)
         return f"this line was used or has expired; {self._advice}"
@@ -60,10 +60,10 @@ class Credential(NamedTuple):
         return f"get a new one on the engine's host: main.py place {command}"
 
     def certificate(self, timeout_s: float) -> str:
-        """Return the engine's certificate. With a token, wait for the engine: a host may boot before it.
+        """Return the engine's certificate. With a token, retry, since this host may boot before the engine.
 
         Raises:
-            CommandError: the engine does not answer, or has another certificate.
+            CommandError: The engine does not respond, or has a different certificate.
         """
         deadline, notes = time.monotonic() + timeout_s, _Notes()
         while True:
@@ -89,7 +89,7 @@ class _Notes:
 
 
 class JoinClient:
-    """Asks the engine until this node's key and services are in effect."""
+    """Polls the engine until this node's key and services are in effect."""
 
     def __init__(
         self,
@@ -99,7 +99,7 @@ class JoinClient:
         *,
         outside: bool = False,
     ) -> None:
-        """Use ``credential`` while the node's own key is not accepted; None for a node that has joined."""
+        """Use ``credential`` until the node's own key is accepted. Pass None for a node that has joined."""
         self._papers = papers
         self._credential = credential
         self._token = credential if credential is not None and credential.is_token else None
@@ -145,11 +145,11 @@ class JoinClient:
             await self._pause(state)
 
     async def ask(self, found: Found) -> Welcome:
-        """Return the engine's answer to this node, by whichever key the engine accepts now.
+        """Send a join request with whichever key the engine accepts now, and return the response.
 
         Raises:
-            CommandError: the engine accepts neither key, or does not answer in time.
-            Malformed: the engine refuses the request.
+            CommandError: The engine accepts neither key, or does not respond in time.
+            Malformed: The engine rejects the request.
         """
         refusals = 0
         while True:
@@ -164,7 +164,7 @@ class JoinClient:
             if welcome is not None:
                 self._retries_connection = True
                 return welcome
-            # The own key may have taken effect between the two attempts.
+            # The node's own key may have taken effect between the two attempts.
             refusals += 1
             if self._credential is None:
                 raise CommandError(
@@ -192,7 +192,7 @@ class JoinClient:
         return None
 
     async def _enrol(self, welcome: Welcome, found: Found) -> str:
-        """Submit the node's key if it has a token; return what the node waits for."""
+        """Submit the node's key if it has a token, and return a description of what it is waiting for."""
         if self._token is None and not welcome.pending:
             return f"waiting for main.py place add {self._papers.known.person} on the engine's host"
         is_due = time.monotonic() >= self._submitted_s + SAY_AGAIN_S
@@ -200,7 +200,7 @@ class JoinClient:
             try:
                 refusal = await self._submit(self._token, found)
             except NotFound as error:
-                return f"retrying: {error}"  # The next request finds out whether the token is gone.
+                return f"retrying: {error}"  # The next request detects a revoked token.
             if not refusal:
                 self._submitted_s = time.monotonic()
             is_busy = is_postponed(refusal) or "too many" in refusal
@@ -243,10 +243,10 @@ class JoinClient:
 
 
 def what_runs(file: Path, place: str) -> Found:
-    """What ``file`` says that runs at ``place``.
+    """Return the services and calls in the settings ``file``, assigned to the node ``place``.
 
     Raises:
-        Malformed: it is wrong.
+        Malformed: The file is invalid.
     """
     settings, manifest, _ = read_settings(file)
     manifest = with_bindings(manifest, settings)

@@ -72,10 +72,10 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
-    """Create, list or revoke.
+    """Create, list or revoke join tokens.
 
     Raises:
-        CommandError: an argument is wrong, or the change was not ordered.
+        CommandError: An argument is invalid, or the change was not committed.
     """
     match args.token_action:
         case "create":
@@ -91,7 +91,7 @@ def _say(line: str) -> None:
 
 
 async def create_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
-    """Order a new token and print it. Only its public key is stored."""
+    """Register a new join token and print it. Only its public key is stored."""
     name = AuthorId(f"token-{secrets.token_hex(3)}" if args.name is None else args.name)
     if not is_name(name):
         raise CommandError(f"{name!r} is not a name: {NO_NAME}", exit_code=2)
@@ -138,7 +138,7 @@ async def create_token(where: RunPaths | Afar, args: argparse.Namespace) -> None
 
 
 async def list_tokens(where: RunPaths | Afar) -> None:
-    """Print the open tokens and, on the engine's host, the open one-time lines."""
+    """Print the open join tokens and, on the engine's host, the open one-time invitations."""
     asking = Asking(where)
     lines = list(_token_lines(await standing_of(asking), asking.now_ms))
     if isinstance(where, RunPaths):

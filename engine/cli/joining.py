@@ -1,4 +1,4 @@
-"""How this machine becomes a place: it shows its key, tells what runs here, and waits for an operator's word."""
+"""The steps of joining a swarm: send this node's key and services, then wait for approval."""
 
 import argparse
 import asyncio
@@ -31,11 +31,11 @@ __all__ = ["become_place", "finish_joining", "look_again", "what_runs"]
 
 
 def become_place(word: str, args: argparse.Namespace) -> Papers:
-    """Join this machine as a node, with the one-time line or the token in ``word``.
+    """Join this machine as a node, with the one-time invitation or the join token in ``word``.
 
     Raises:
-        CommandError: the engine does not answer or does not know the word, or nothing runs here.
-        Malformed: it is no such word.
+        CommandError: The engine is unreachable or rejects ``word``, or no service runs here.
+        Malformed: ``word`` is neither an invitation nor a token.
     """
     timeout_s = getattr(args, "timeout", DEFAULT_TIMEOUT_S)
     name = getattr(args, "name", None)
@@ -91,10 +91,10 @@ def _check_outside(args: argparse.Namespace) -> None:
 
 
 def look_again(papers: Papers, args: argparse.Namespace) -> None:
-    """Look what runs here now, and tell the swarm; an operator's word takes it into the fleet.
+    """Discover the local services again and report them. An operator must add them to the fleet.
 
     Raises:
-        CommandError: the engine does not answer, or does not know this place any more.
+        CommandError: The engine does not respond, or no longer knows this node.
     """
     if args.outside:
         _check_outside(args)
@@ -109,7 +109,7 @@ def _say(*lines: str) -> None:
 
 
 def _begun(credential: Credential, node: str | None, timeout_s: float) -> Papers:
-    """Return the files of this node, with keys of its own; ``node`` is its name where one is given."""
+    """Create this node's data directory and keys. ``node`` is its name, if the user gave one."""
     invitation = credential.invitation
     swarm = invitation.engine if is_name(invitation.engine) else "engine"
     papers = Papers(RunPaths(place_folder(swarm)))
@@ -149,7 +149,7 @@ async def _join(papers: Papers, client: JoinClient, args: argparse.Namespace) ->
 
 
 def _watch_outside(papers: Papers, welcome: Welcome, args: argparse.Namespace) -> None:
-    """Note what this machine is to watch."""
+    """Store the external monitor's configuration."""
     promise = welcome.promise
     host = urlsplit(promise.url).hostname or ""
     url = args.url or (promise.url if promise.url and not is_loopback(host) else "")
@@ -168,11 +168,11 @@ def _watch_outside(papers: Papers, welcome: Welcome, args: argparse.Namespace) -
     _say(f"this machine is {papers.known.person}; it watches {url} as customers do")
 
 
-# --- what runs here ---------------------------------------------------------------------------------
+# --- Service discovery ----------------------------------------------------------------------------
 
 
 async def _found_here(papers: Papers, welcome: Welcome, args: argparse.Namespace) -> Found:
-    """What runs here, by the place's own file, which gets what is new."""
+    """Discover the local services, add new ones to the node's settings file, and return all of them."""
     from engine.discovery.file_text import place_text
     from engine.discovery.look_around import look_around
     from engine.discovery.table import looked_lines, table_lines

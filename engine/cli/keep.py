@@ -1,4 +1,4 @@
-"""Has an engine run for good, by whatever fits where its services run, and takes that away again."""
+"""Installs and uninstalls the engine as a service, with systemd, Docker Compose or Kubernetes."""
 
 import shlex
 from collections.abc import Sequence
@@ -17,10 +17,10 @@ __all__ = ["check", "disconnect", "keep", "promised_there"]
 
 
 def check(config: Path, services: Sequence[Found], context: Context | None, image: str) -> None:
-    """Say what is missing before anybody is asked anything.
+    """Check the prerequisites for installing, before the user is asked any question.
 
     Raises:
-        CommandError: nothing here keeps a program running, or there is no image for the cluster.
+        CommandError: No supported service manager was found, or a cluster install has no image.
     """
     if _is_cluster(services, context):
         keep_by_containers.check_image(image)
@@ -48,10 +48,10 @@ def keep(
     image: str,
     questions: Questions,
 ) -> int:
-    """Install the engine of ``config``, and start it; what is written is shown first.
+    """Install and start the engine for ``config``. Each file is shown before it is written.
 
     Raises:
-        CommandError: see ``check``; or what keeps it running refuses.
+        CommandError: A prerequisite is missing (see ``check``), or the service manager fails.
     """
     check(config, services, context, image)
     if context is not None and _is_cluster(services, context):
@@ -64,20 +64,20 @@ def keep(
 def promised_there(
     promise: Promised | None, services: Sequence[Found], context: Context | None
 ) -> Promised | None:
-    """``promise`` as the engine reaches it where it is going to run."""
+    """Return the probe ``promise`` with the address that works from where the engine will run."""
     return seen_within(promise) if promise and _is_cluster(services, context) else promise
 
 
 def disconnect(config: Path) -> int:
-    """Remove what ``keep`` has installed, and say what stays and how to remove that.
+    """Uninstall the engine, and print which files remain and how to remove them.
 
     Raises:
-        CommandError: whoever runs it refuses.
+        CommandError: The service manager fails.
     """
     removed = [keep_by_systemd.remove(config), *keep_by_containers.remove(config)]
     if not any(removed):
         print("nothing was installed for it")
-    from engine.cli import leftovers  # With all that reads ledgers: only here.
+    from engine.cli import leftovers  # Imported late because it loads the ledger code.
 
     paths = RunPaths(run_folder(config))
     beside = leftovers.of_this_run(paths)
@@ -91,7 +91,7 @@ def disconnect(config: Path) -> int:
 
 
 def _how_to_remove(config: Path, left: Sequence[str]) -> str:
-    """The command that removes what is ``left``; while an engine lives there, the one that ends it."""
+    """Return the command that removes the files in ``left``, or that stops an engine still using them."""
     engine = RunPaths(run_folder(config)).engine
     if not is_taken(engine):
         return f"remove that too: rm -r {shlex.join(left)}"

@@ -1,4 +1,4 @@
-"""Has Docker Compose or Kubernetes keep an engine running, and takes that away again."""
+"""Installs and uninstalls the engine with Docker Compose or Kubernetes."""
 
 import asyncio
 import shlex
@@ -29,14 +29,14 @@ __all__ = ["by_compose", "check_image", "in_cluster", "place_of", "remove"]
 
 UNIX = "unix://"
 WITHIN_S = 1_800
-"""An image is built, or fetched over a slow line."""
+"""Time limit for one tool call. It allows for building an image or pulling it over a slow link."""
 
 
 def by_compose(config: Path, questions: Questions) -> int:
-    """Keep the engine of ``config`` running beside the containers that it watches.
+    """Install the engine for ``config`` with Docker Compose, next to the containers that it monitors.
 
     Raises:
-        CommandError: Docker refuses, or is on another machine.
+        CommandError: Docker fails, or runs on another machine.
     """
     file = config.with_suffix(".compose.yaml")
     far = asyncio.run(docker_host())
@@ -61,10 +61,10 @@ def by_compose(config: Path, questions: Questions) -> int:
 
 
 def place_of(config: Path) -> Seat:
-    """From where Docker is told of ``config``.
+    """Return the mapping from this process's paths to host paths, after checking it covers ``config``.
 
     Raises:
-        CommandError: the file would be in this container alone, and gone with it.
+        CommandError: ``config`` exists only inside this container and would be lost with it.
     """
     seat = asyncio.run(seat_here())
     if not seat.outside(config.absolute()):
@@ -73,10 +73,10 @@ def place_of(config: Path) -> Seat:
 
 
 def check_image(image: str) -> None:
-    """Say how an image is made where none is named.
+    """Require an image name.
 
     Raises:
-        CommandError: ``image`` is empty.
+        CommandError: ``image`` is empty. The message explains how to build one.
     """
     if not image:
         raise CommandError(
@@ -90,10 +90,10 @@ def check_image(image: str) -> None:
 def in_cluster(
     config: Path, services: Sequence[Found], context: Context, image: str, questions: Questions
 ) -> int:
-    """Keep the engine of ``config`` running in the cluster that it watches.
+    """Install the engine for ``config`` in the Kubernetes cluster that it monitors.
 
     Raises:
-        CommandError: the cluster refuses.
+        CommandError: ``kubectl`` fails.
     """
     bindings = (binding_of(it.resource) for it in services if it.resource)
     workloads = tuple(it for it in bindings if isinstance(it, Kubernetes))
@@ -109,7 +109,7 @@ def in_cluster(
         questions,
     ):
         return 0
-    # What has to be known to take it away again stands in its first line.
+    # The file's first line records the context and namespace, for uninstalling.
     kubectl = ("kubectl", "--context", context.name, "--namespace", home)
     replace_file(file, f"# {shlex.join(kubectl)}\n{text}")
     _run(*kubectl, "apply", "--filename", "-", given=claim)
@@ -120,7 +120,7 @@ def in_cluster(
 
 
 def _home(workloads: Sequence[Kubernetes], context: Context) -> str:
-    """The namespace for the engine: the context's, or where most of what it watches runs."""
+    """Return the context's namespace if a workload runs there, or else the one with most workloads."""
     places = [it.namespace for it in workloads]
     if context.namespace in places or not places:
         return context.namespace
@@ -128,7 +128,7 @@ def _home(workloads: Sequence[Kubernetes], context: Context) -> str:
 
 
 def _anywhere(kubectl: Sequence[str]) -> Sequence[str]:
-    """The tool without a namespace: things of another one than it names are refused."""
+    """Remove ``--namespace`` from the command, since kubectl would reject objects in other namespaces."""
     return kubectl[: kubectl.index("--namespace")] if "--namespace" in kubectl else kubectl
 
 
@@ -141,10 +141,10 @@ def _agreed(file: Path, text: str, question: str, questions: Questions) -> bool:
 
 
 def remove(config: Path) -> Iterator[bool]:
-    """End and remove what was installed for ``config``; for each way whether there was any.
+    """Uninstall the engine for ``config``. Yield whether it was installed, for Compose and Kubernetes.
 
     Raises:
-        CommandError: Docker or the cluster refuses.
+        CommandError: Docker or ``kubectl`` fails.
     """
     compose, manifest = config.with_suffix(".compose.yaml"), config.with_suffix(".kubernetes.yaml")
     yield compose.exists()
@@ -168,7 +168,7 @@ def remove(config: Path) -> Iterator[bool]:
 
 
 def _run(*argv: str, given: str | None = None) -> None:
-    """Run a tool whose progress people want to see."""
+    """Run a command and let its output go to the user's terminal."""
     try:
         done = subprocess.run(argv, input=given, text=True, timeout=WITHIN_S, check=False)
     except (OSError, subprocess.SubprocessError) as error:

@@ -1,4 +1,4 @@
-"""Has systemd keep the engine of a settings file running, and takes that away again."""
+"""Installs and uninstalls the engine or a node as a systemd service."""
 
 import grp
 import os
@@ -38,9 +38,9 @@ from engine.stream import runs
 __all__ = ["BOOTED", "keep", "keep_place", "remove", "remove_place", "unit_text"]
 
 BOOTED = Path("/run/systemd/system")
-"""There where systemd runs the machine: sd_booted(3)."""
+"""This directory exists if the machine was booted with systemd. See sd_booted(3)."""
 PLACES = ("XDG_STATE_HOME", "KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT")
-"""Variables that say where something is: a service has none of its owner's."""
+"""Environment variables that are copied into the unit, since a service does not inherit them."""
 SEARCH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 TOOLS = ("kubectl", "docker", "systemctl")
 WITHIN_S = 60
@@ -48,17 +48,17 @@ ACTUATOR = "-actuator.service"
 
 
 class Unit(NamedTuple):
-    """One unit and where its file is."""
+    """The path and the text of a unit file."""
 
     file: Path
     text: str
 
 
 def keep(config: Path, questions: Questions) -> int:
-    """Install the units, and start them; they are shown before they are written.
+    """Install and start the engine's units. They are shown before they are written.
 
     Raises:
-        CommandError: systemd refuses, or the engine does not come up.
+        CommandError: ``systemctl`` fails, or the engine does not start.
     """
     is_root = os.geteuid() == 0
     paths = RunPaths(run_folder(config))
@@ -79,7 +79,7 @@ def keep(config: Path, questions: Questions) -> int:
     if new_user:
         _run("useradd", "--system", "--no-create-home", "--shell=/usr/sbin/nologin", USER)
     if is_root:
-        paths.make()  # What is shown to a user has to be there.
+        paths.make()  # A directory must exist before it can be bind-mounted into the unit.
     paths.stream_address.unlink(missing_ok=True)
     for unit in units:
         unit.file.parent.mkdir(parents=True, exist_ok=True)
@@ -105,10 +105,10 @@ def keep(config: Path, questions: Questions) -> int:
 
 
 def keep_place(folder: Path, questions: Questions) -> int:
-    """Have systemd run the place whose papers lie in ``folder``; the unit is shown before it is written.
+    """Install and start the unit for the node in ``folder``. It is shown before it is written.
 
     Raises:
-        CommandError: there is no systemd, or it refuses.
+        CommandError: The machine does not use systemd, or ``systemctl`` fails.
     """
     if not BOOTED.is_dir():
         raise CommandError(
@@ -133,10 +133,10 @@ def keep_place(folder: Path, questions: Questions) -> int:
 
 
 def remove_place(folder: Path) -> bool:
-    """Stop and remove the unit of the place in ``folder``; whether there was one.
+    """Stop and remove the unit of the node in ``folder``. Return whether there was one.
 
     Raises:
-        CommandError: systemd refuses.
+        CommandError: ``systemctl`` fails.
     """
     units = [(place_unit(folder, SYSTEM), ()), (place_unit(folder, folder_of_user()), ("--user",))]
     there = [(unit, mode) for unit, mode in units if unit.exists()]
@@ -149,7 +149,7 @@ def remove_place(folder: Path) -> bool:
 
 
 def place_unit(folder: Path, units: Path) -> Path:
-    """What the unit of the place in ``folder`` is called."""
+    """Return the path, in the directory ``units``, of the unit for the node in ``folder``."""
     return units / f"{PACKAGE}-place-{folder.name}.service"
 
 
@@ -159,19 +159,19 @@ def _of_user(config: Path) -> Unit:
 
 
 def _of_machine(config: Path, paths: RunPaths) -> list[Unit]:
-    """The engine, who may change nothing, and the actuator, who is root."""
+    """Return two system units: the unprivileged engine, and the actuator, which runs as root."""
     ours, run = (sys.executable, str(MAIN)), ("--run-dir", str(paths.root))
     engine = unit_of(config, SYSTEM)
     actuator = engine.with_name(f"{engine.stem}{ACTUATOR}")
     settings, _, _ = read_settings(config)
-    # Files are replaced when they are rotated: whoever follows one needs its folder.
+    # Rotation replaces log files, so the engine needs access to their directories.
     logs = [Path(log.path).parent for log in settings.log if log.path]
     needed = [Path(sys.prefix), Path(sys.base_prefix), MAIN.parent, *logs]
     groups = [it.gr_name for it in grp.getgrall() if it.gr_name in GROUPS]
     prepare = (*ours, "engine", "--config", str(config.absolute()), *run, "--hand-to", USER)
-    # Commands look for live runs where this one lies.
+    # Register the instance in the state directory where commands look for it.
     places = dict(_places()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
-    # Where the tools for repairs get their rights from is for the actuator alone.
+    # Only the actuator gets the variables that point to credentials for fixes.
     for_eyes = {"PATH": places["PATH"], "XDG_STATE_HOME": str(paths.engine)}
     watching = (*ours, "engine", *run, "--elsewhere", "actuator")
     seen = seen_of(needed, [paths.root])
@@ -197,7 +197,7 @@ def _places() -> Iterator[tuple[str, str]]:
     yield "PATH", ":".join(dict.fromkeys([*SEARCH, *folders]))
     for name in PLACES:
         value = os.environ.get(name, "")
-        # An address with a password stays out of the file.
+        # Do not write a URL that contains a password to the unit file.
         if value and not re.search(r"//[^/@]*:[^/@]*@", value):
             yield name, value
 
@@ -226,10 +226,10 @@ def _run(*argv: str) -> None:
 
 
 def remove(config: Path) -> bool:
-    """Stop and remove the unit; whether there was one.
+    """Stop and remove the engine's units. Return whether there were any.
 
     Raises:
-        CommandError: systemd refuses.
+        CommandError: ``systemctl`` fails.
     """
     units = [(unit_of(config, SYSTEM), ()), (unit_of(config, folder_of_user()), ("--user",))]
     there = [(unit, mode) for unit, mode in units if unit.exists()]
@@ -238,7 +238,7 @@ def remove(config: Path) -> bool:
             raise CommandError(f"{unit} belongs to root; run: sudo main.py disconnect {config}")
         actuator = unit.with_name(f"{unit.stem}{ACTUATOR}")
         files = [it for it in (unit, actuator) if it.exists()]
-        # By name: systemd waits for no other to end, though the second goes with the first.
+        # Name both: the actuator stops with the engine, but systemctl waits only for named units.
         _systemctl(*mode, "stop", *(it.name for it in files))
         _systemctl(*mode, "disable", "--quiet", unit.name)
         for file in files:

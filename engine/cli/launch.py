@@ -1,4 +1,4 @@
-"""Starts the engine of a settings file, with the console in front where there is a terminal."""
+"""Starts the engine for a settings file, and the console too if there is a terminal."""
 
 import argparse
 import asyncio
@@ -29,17 +29,18 @@ from engine.vocabulary import Policy
 __all__ = ["order_fleet", "watch"]
 
 LEAVE_RUNNING = 3
-"""What a console that was started with the run answers when only it shall end."""
+"""The console's exit code when the user closes it but wants the engine to keep running."""
 UP_WITHIN_S = 60.0
 
 
 def watch(config: Path, args: argparse.Namespace, *, again: bool = False) -> int:
-    """Watch the fleet of ``config`` until people leave; ``args`` has what ``main.py`` hands in.
+    """Monitor the fleet in ``config`` until the user quits.
 
-    ``again``: what the swarm may do was asked for in the same words before.
+    ``args`` includes the factories that ``main.py`` injects. ``again`` means that the settings
+    already had the requested mode.
 
     Raises:
-        CommandError: the engine does not come up.
+        CommandError: The engine does not start.
     """
     paths = RunPaths(run_folder(config))
     already = is_taken(paths.engine) or any(
@@ -56,7 +57,7 @@ def watch(config: Path, args: argparse.Namespace, *, again: bool = False) -> int
 
 
 def _be_the_engine(config: Path, args: argparse.Namespace) -> int:
-    """As ``main.py engine --config FILE``, in this process: whoever started us can end it."""
+    """Run ``main.py engine --config FILE`` in this process, so that the caller can stop it."""
     parser = argparse.ArgumentParser()
     engine_command.add_arguments(parser)
     known = {"make_deployer": args.make_deployer, "make_drills": args.make_drills}
@@ -68,7 +69,10 @@ def _be_the_engine(config: Path, args: argparse.Namespace) -> int:
 async def _in_front(
     config: Path, paths: RunPaths, args: argparse.Namespace, *, already: bool, again: bool
 ) -> int:
-    """The console, with an engine behind it that ends when people say so, and not with their terminal."""
+    """Run the console in the foreground and the engine in the background.
+
+    The engine stops when the user quits. It keeps running if the terminal is closed.
+    """
     stop, terminal = asyncio.Event(), Terminal()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
@@ -79,7 +83,7 @@ async def _in_front(
         words = ["--run-dir", str(paths.root), *(() if already else ("--with-run",))]
         console = await asyncio.create_subprocess_exec(
             *(sys.executable, str(MAIN), "console", *words),
-            # Asked to end, it leaves the terminal as it was.
+            # On SIGTERM the console restores the terminal.
             preexec_fn=dying_with(os.getpid(), signal.SIGTERM),
         )
         try:
@@ -113,9 +117,9 @@ async def _in_front(
 
 
 def _order_policy(config: Path, paths: RunPaths, mode: str | None, *, again: bool) -> None:
-    """Have ``--may`` count in the run at ``paths``, and say what does.
+    """Apply the mode from ``--may`` to the instance at ``paths``, and print the effective policy.
 
-    Said ``again``, it allows nothing that was forbidden by an order since.
+    With ``again``, restrictions that an operator has applied in the meantime are kept.
     """
     now = law_in(paths)
     if mode is None or now is None:
@@ -123,7 +127,7 @@ def _order_policy(config: Path, paths: RunPaths, mode: str | None, *, again: boo
     wanted = automation_for(Policy(mode), now.rules.automation if again and now.ordered else None)
     if wanted != now.rules.automation:
         with tempfile.TemporaryDirectory(prefix="ic-policy-") as folder:
-            # Whatever else was ordered stays.
+            # Keep the rest of the current policy.
             policy = Path(folder) / "policy.toml"
             write_rules(msgspec.structs.replace(now.rules, automation=wanted).ordered, policy)
             order("policy", policy, paths)
@@ -134,7 +138,7 @@ def _order_policy(config: Path, paths: RunPaths, mode: str | None, *, again: boo
 
 
 def starting_line(config: Path) -> str:
-    """What people read while the engine of ``config`` starts."""
+    """Return the message that is shown while the engine for ``config`` starts."""
     agents = read_settings(config)[0].agents
     return f"starting {'five' if agents == 5 else agents} agents"
 
@@ -181,7 +185,7 @@ def _last_words(paths: RunPaths) -> str:
 
 
 def in_words(line: str) -> str:
-    """A line of a process's log for people: most are JSON."""
+    """Convert a JSON log line to readable text. Other lines are returned unchanged."""
     try:
         told = msgspec.json.decode(line, type=dict[str, object])
     except (msgspec.DecodeError, RecursionError):
@@ -197,7 +201,7 @@ async def _until_up(paths: RunPaths) -> None:
 
 
 async def _first(*waited: Awaitable[object]) -> None:
-    """Wait until one of them is over, and let the others go."""
+    """Wait until one of the awaitables finishes, and cancel the others."""
     tasks = {asyncio.ensure_future(it) for it in waited}
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

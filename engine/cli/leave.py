@@ -1,4 +1,4 @@
-"""``main.py leave``: this machine is a place of a swarm no more."""
+"""``main.py leave``: removes this node from its swarm."""
 
 import argparse
 
@@ -13,17 +13,16 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "swarm", nargs="?", help="which one, where this machine is a place of several"
     )
 
 
 def run(args: argparse.Namespace) -> int:
-    """Remove this machine's keys, and say what is left to do.
+    """Remove this node's keys and print the remaining steps.
 
     Raises:
-        CommandError: it is no place, or its process still runs.
+        CommandError: This machine is not a node, or the node process is still running.
     """
     found = [it for it in places_here() if args.swarm in (None, it.name)]
     if len(found) != 1:

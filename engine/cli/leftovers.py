@@ -1,4 +1,4 @@
-"""What a run leaves on this machine beside its folder: files of its own among those of other fleets."""
+"""Finds the files that an instance leaves outside its data directory."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -20,7 +20,7 @@ __all__ = ["folders_of_all", "of_this_run"]
 
 
 def of_this_run(paths: RunPaths) -> list[Path]:
-    """The files outside its folder that belong to the run at ``paths`` alone."""
+    """Return the files outside the data directory that belong only to the instance at ``paths``."""
     found = [*_databases(paths), *registered(paths)]
     if paths.genesis.exists():
         with suppress(Malformed):
@@ -29,7 +29,7 @@ def of_this_run(paths: RunPaths) -> list[Path]:
 
 
 def folders_of_all() -> list[Path]:
-    """Where all fleets of this user have such files."""
+    """Return the state and cache directories that all of this user's instances share."""
     found = (
         platformdirs.user_state_path("incident-commander"),
         platformdirs.user_cache_path("incident-commander"),
@@ -38,7 +38,7 @@ def folders_of_all() -> list[Path]:
 
 
 def _databases(paths: RunPaths) -> Iterator[Path]:
-    """What was computed from its ledger, with what SQLite lays beside a file."""
+    """Yield the cache databases derived from the ledger, with SQLite's auxiliary files."""
     ledger = paths.engine_ledger
     for it in (index_of(ledger), answers_of(ledger), shelf_of(runbooks_of(paths.root), ledger)):
         yield from it.parent.glob(f"{it.name}*")

@@ -1,4 +1,4 @@
-"""``main.py mcp``: what is known here, for a user's own assistant; and what other servers know, for people."""
+"""``main.py mcp``: serves incident data to an AI assistant, or queries external MCP servers."""
 
 import argparse
 import asyncio
@@ -21,7 +21,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "action",
         nargs="?",
@@ -41,10 +40,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Serve until standard input ends, or ask others; 1 where nobody answered.
+    """Serve MCP until standard input closes, or query external servers. Return 1 if that fails.
 
     Raises:
-        CommandError: there is no such incident, or the settings name no server.
+        CommandError: There is no such incident, or no server is configured.
     """
     if args.action == "serve":
         return _serve(args)
@@ -63,7 +62,7 @@ def _ledger(args: argparse.Namespace) -> Path:
     return Path(args.ledger or ledger_at(args.run_dir or newest_run()))
 
 
-# --- for an assistant -----------------------------------------------------------------------------
+# --- MCP server -----------------------------------------------------------------------------------
 
 
 def _serve(args: argparse.Namespace) -> int:
@@ -91,13 +90,13 @@ def _serve(args: argparse.Namespace) -> int:
         sys.stdout.reconfigure(encoding="utf-8", newline="\n")
     while line := sys.stdin.buffer.readline(MAX_BYTES + 2):
         if line.strip():
-            # As text: an installed copy names its commands there as they are called.
+            # Write as text, so that an installed copy replaces ``main.py`` with its command name.
             sys.stdout.write(server.answer(line).decode())
             sys.stdout.flush()
     return 0
 
 
-# --- of others ------------------------------------------------------------------------------------
+# --- MCP client -----------------------------------------------------------------------------------
 
 
 def _servers(args: argparse.Namespace) -> "Mapping[str, ForeignServer]":

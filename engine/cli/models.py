@@ -1,4 +1,4 @@
-"""``main.py models``: what language models cost, beside what the strong one alone would have cost."""
+"""``main.py models``: reports LLM costs, compared with always using the fallback model."""
 
 import argparse
 from collections.abc import Iterator, Sequence
@@ -24,14 +24,13 @@ __all__ = ["add_arguments", "run"]
 
 _TITLES = ("task", "written by", "asked", "shown", "helped", "dollars", "per help", "always strong")
 ENOUGH = 10
-"""Judged answers from which on their share says something."""
+"""Minimum number of rated answers before the share of helpful ones is reported."""
 UNKNOWN = "not known"
 DAY_MS = 86_400_000
 PUBLISHED = Path(__file__).resolve().parents[2] / "assets" / "model-results.toml"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "--run-dir",
         type=Path,
@@ -58,10 +57,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print the report.
+    """Print the usage report.
 
     Raises:
-        CommandError: there is no run, or the file of ``--what-if`` is wrong.
+        CommandError: There is no instance, or the ``--what-if`` file is invalid.
     """
     if args.what_if is not None:
         print("\n".join(what_if(read_studies(args.what_if))))
@@ -83,10 +82,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def read_studies(path: Path) -> Studies:
-    """What others measured, in the TOML file ``path``.
+    """Read published model results from the TOML file ``path``.
 
     Raises:
-        CommandError: it cannot be read, or has another form.
+        CommandError: The file cannot be read or has the wrong format.
     """
     try:
         return msgspec.convert(tables_in(path), Studies)
@@ -99,7 +98,7 @@ def read_studies(path: Path) -> Studies:
 
 
 def what_if(studies: Studies) -> Iterator[str]:
-    """What the router would have saved, line by line."""
+    """Yield the lines of a report that estimates the router's savings on published results."""
     for it in studies.study:
         strong = strongest(it.model)
         alone = it.model[strong]
@@ -125,7 +124,7 @@ def _run_at(folder: Path | None) -> RunPaths:
 
 
 def report(accounts: Accounts, since_ms: int, now_ms: int) -> Iterator[str]:
-    """The report, line by line."""
+    """Yield the lines of the usage report."""
     day_ms, month_ms = begin_of(now_ms)
     today, month = accounts.spent_usd(day_ms), accounts.spent_usd(month_ms)
     yield f"spent today {today:.4f} dollars, this month {month:.4f} (by UTC)"
@@ -161,7 +160,7 @@ def _row(it: Line) -> tuple[str, ...]:
     helped = each = UNKNOWN
     if it.judged >= ENOUGH:
         helped = f"{it.helped} of {it.judged}"
-        # Of the others as many helped, as far as anybody knows.
+        # Assume that unrated answers helped as often as rated ones.
         each = f"{it.cost_usd * it.judged / it.accepted / it.helped:.5f}" if it.helped else "-"
     cost, strong = f"{it.cost_usd:.4f}", f"{it.strong_usd:.4f}"
     names = ",".join(map(short_name, it.models.split(",")))

@@ -1,4 +1,4 @@
-"""What ``place list``, ``place move`` and ``doctor`` print about nodes (pure)."""
+"""Formats node information for ``place list``, ``place move`` and ``doctor``. No I/O."""
 
 from collections.abc import Iterator, Mapping
 
@@ -12,7 +12,7 @@ __all__ = ["move_warnings", "node_findings", "node_table", "paging_finding"]
 ENGINE = "engine"
 HEADINGS = ("NODE", "ROLE", "LAST CONTACT", "VERSION", "FROZEN", "BUS SERVER", "SERVICES")
 RECENT_MS = 10_000
-"""Contact times are rounded down to five seconds."""
+"""A contact within this time is shown as "now". Contact times are rounded down to five seconds."""
 
 
 def node_table(rows: Mapping[str, NodeRow], now_ms: int) -> Iterator[str]:
@@ -57,7 +57,7 @@ def _duplicate(service: str, row: NodeRow) -> str:
 
 
 def node_findings(state: ScreenState) -> Iterator[Finding]:
-    """Report second copies, freeze states that differ from the fleet's, and the external monitors."""
+    """Report duplicate services, nodes whose freeze state differs from the fleet's, and external monitors."""
     frozen = state.swarm is not None and state.swarm.frozen
     for row in state.nodes.values():
         for service in row.duplicates:

@@ -1,7 +1,8 @@
-"""``main.py operator``: people with keys of their own, who look and approve from their own machines.
+"""``main.py operator``: manages operators, who view and approve from their own machines.
 
-The engine's operator has a one-time key ordered in, and whoever is invited puts one in its place that he
-alone has. From then on he signs for himself: engine and agents know his key by the log.
+An admin registers a one-time key, and the invitee replaces it with a private key that only the
+invitee holds. From then on that operator signs their own commands. The engine and the agents learn
+the public key from the log.
 """
 
 import argparse
@@ -32,7 +33,7 @@ from engine.vocabulary import AuthorId, CommandId, Dismissed, Duty, Invited, Ope
 __all__ = ["add_arguments", "run"]
 
 HOLDS_MS = 3_600_000
-"""An invitation that nobody used in an hour is over."""
+"""An unused invitation expires after this time."""
 WITHIN_S = 90.0
 MAY = {
     Duty.ANSWER: "look, acknowledge and note",
@@ -42,7 +43,6 @@ MAY = {
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     actions = parser.add_subparsers(
         dest="action", metavar="invite|accept|enrol|list|dismiss|forget", required=True
     )
@@ -96,10 +96,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Invite, accept, enrol, list, dismiss or forget.
+    """Run the selected subcommand.
 
     Raises:
-        CommandError: it cannot be done; the message says why, and what to do.
+        CommandError: The subcommand failed. The message gives the reason and the fix.
     """
     match args.action:
         case "accept":
@@ -127,14 +127,14 @@ def _say(line: str) -> None:
     print(line, flush=True)
 
 
-# --- on the engine's machine ------------------------------------------------------------------------
+# --- Inviting and listing -------------------------------------------------------------------------
 
 
 async def _invite(where: RunPaths | Afar, args: argparse.Namespace) -> None:
     name, duty = AuthorId(args.name), args.duty
     asking, once = Asking(where), _OneTime()
     standing = await standing_of(asking)
-    if standing.fold < Invited.SINCE or not standing.people:  # An older release's log, or engine.
+    if standing.fold < Invited.SINCE or not standing.people:  # Older log or engine.
         raise CommandError(
             "this run is of an older release, to which nobody can be invited; first: main.py upgrade"
         )
@@ -167,7 +167,7 @@ async def _invite(where: RunPaths | Afar, args: argparse.Namespace) -> None:
 
 
 class _OneTime:
-    """A key that leaves this process in the invitation only."""
+    """A one-time key. It leaves this process only inside the invitation."""
 
     def __init__(self) -> None:
         self.seed = secrets.token_bytes(32)
@@ -182,7 +182,7 @@ async def _list(where: RunPaths | Afar) -> None:
 
 
 def in_words(standing: LawStanding, me: AuthorId) -> Iterator[str]:
-    """Who may order what, and who is invited."""
+    """Yield one line for each operator, open invitation and join token."""
     for name, duty in sorted(standing.people.items()):
         by = f"; invited by {standing.issuers[name]}" if name in standing.issuers else ""
         yield f"{name:<16} {duty:<8} {MAY[duty]}{by}{' (you)' if name == me else ''}"

@@ -1,4 +1,4 @@
-"""How a command has something ordered in the log, and waits until it counts: one way for all of them."""
+"""Submits an operator's change to the log and waits until it takes effect. Used by all commands."""
 
 import asyncio
 import time
@@ -29,37 +29,38 @@ __all__ = [
 
 TELL_EVERY_S = 2.0
 MAX_POSTPONEMENTS = 8
-"""Times that an order's timeout starts again because other orders have filled the epoch."""
+"""Maximum number of times that the timeout restarts because other changes have filled the epoch."""
 _POSTPONED = (AGAIN, "wait for the next epoch", "of another cluster or epoch")
-"""Parts of objections that do not apply in a later epoch."""
+"""Substrings of rejection reasons that no longer apply in a later epoch."""
 Make = Callable[[CommandId], Operation]
-"""The operation, under the id that it gets."""
+"""A function that builds an operation from its command ID."""
 
 
 async def standing_of(asking: Asking, command: str = "") -> LawStanding:
-    """What counts now, and what became of ``command``."""
+    """Fetch the engine's effective configuration, and the outcome of ``command`` if one is given."""
     answer = await asking.ask(LawWanted(*asking.wished(), CommandId(command)))
     return msgspec.json.decode(answer, type=LawStanding)
 
 
 def fleet_order(standing: LawStanding, wanted: Manifest) -> Make:
-    """An order for ``wanted`` in place of the fleet that ``standing`` has.
+    """Return a factory for the operation that changes the fleet in ``standing`` to ``wanted``.
 
-    From format 3 on it names only what changes, so that it holds beside others of the same moment.
+    From ledger format 3 on, the operation holds only the differences, so concurrent changes do not
+    overwrite each other.
     """
     if standing.fold < Edited.SINCE:
         return lambda command: Arranged(command, encode(wanted))
     edits = encode(Edits(edits_between(standing.fleet, wanted), standing.founding))
     if len(edits) > MAX_FLEET_BYTES:
-        return lambda command: Arranged(command, encode(wanted))  # Nearly all of it changes.
+        return lambda command: Arranged(command, encode(wanted))  # Nearly the whole fleet changes.
     return lambda command: Edited(command, edits)
 
 
 def require_duty(standing: LawStanding, operator: AuthorId, takes: Duty | None) -> None:
-    """Refuse ``operator`` what ``takes`` another duty than he has, before anything is ordered or told.
+    """Check that ``operator`` has at least the role ``takes``, before anything is submitted or printed.
 
     Raises:
-        CommandError: says which it takes, and which he has.
+        CommandError: The role is too low. The message names both roles.
     """
     duty = standing.people.get(operator, Duty.GOVERN)
     if takes is not None and [*Duty].index(takes) > [*Duty].index(duty):
@@ -69,18 +70,18 @@ def require_duty(standing: LawStanding, operator: AuthorId, takes: Duty | None) 
 
 
 def is_postponed(objection: str) -> bool:
-    """Check whether an order that got ``objection`` can succeed in a later epoch."""
+    """Check whether a command that was rejected with ``objection`` can succeed in a later epoch."""
     return any(it in objection for it in _POSTPONED)
 
 
 async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStanding:
-    """Have an operation in the log, and how things stand there.
+    """Submit an operation, wait until it is in the log, and return the configuration status.
 
     Raises:
-        CommandError: it takes another duty than the operator has, the council does not count it, or it
-            is not ordered in time.
+        CommandError: The operator lacks the role, the state machine rejects the operation, or the
+            timeout expires.
     """
-    # From afar, only the engine's answer says which epoch to sign for.
+    # A remote client learns from this response which epoch to sign for.
     require_duty(await standing_of(asking), asking.operator.name, duty_of(make(CommandId(""))))
     deadline, said, commands = time.monotonic() + within_s, -SAY_AGAIN_S, list[str]()
     full_epochs: set[int | None] = set()
@@ -88,7 +89,7 @@ async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStandi
         for name in tuple(commands):
             standing = await standing_of(asking, name)
             if standing.answered and is_postponed(standing.objection):
-                commands.remove(name)  # Signed anew, it counts in the epoch that is about to begin.
+                commands.remove(name)  # Sign it again for the epoch that is about to begin.
                 full_epochs.add(standing.ordered_in)
                 if len(full_epochs) <= MAX_POSTPONEMENTS:
                     deadline = time.monotonic() + within_s
@@ -99,7 +100,7 @@ async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStandi
         if time.monotonic() >= deadline:
             raise CommandError("it is not in the log yet; is there a quorum? look: main.py console")
         if time.monotonic() - said >= SAY_AGAIN_S:
-            # Signed anew each time: an epoch may have begun meanwhile.
+            # Sign again each time, because a new epoch may have begun.
             said = time.monotonic()
             command = asking.sign(make)
             try:
@@ -107,7 +108,7 @@ async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStandi
             except CommandError as error:
                 if not commands and AGAIN not in str(error):
                     raise
-                # Refused while an epoch begins: what was said before may still be counted.
+                # Rejected during an epoch change. An earlier submission may still be accepted.
             commands.append(command.id)
         await asyncio.sleep(LOOK_EVERY_S)
 
@@ -115,12 +116,12 @@ async def have_ordered(asking: Asking, make: Make, within_s: float) -> LawStandi
 async def until_next_epoch(
     asking: Asking, ordered: LawStanding, tell: Callable[[str], None], within_s: float
 ) -> LawStanding:
-    """Wait until what was ``ordered`` counts.
+    """Wait until the change in ``ordered`` takes effect, which is when the next epoch begins.
 
     Raises:
-        CommandError: the ledger did not grow for ``within_s``; the order takes its course all the same.
+        CommandError: The ledger did not grow for ``within_s`` seconds. The change remains pending.
     """
-    # An epoch that is nearly full may end before anybody looks whether the order is in the log.
+    # A nearly full epoch may have ended before the change was first seen in the log.
     before = ordered.epoch if ordered.ordered_in is None else ordered.ordered_in
     started = time.monotonic()
     deadline, executed, told = started + within_s, ordered.executed, False

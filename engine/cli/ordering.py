@@ -1,4 +1,4 @@
-"""Has a run that goes on go by what a settings file says."""
+"""Applies a settings file to a running instance."""
 
 import subprocess
 import sys
@@ -14,13 +14,13 @@ __all__ = ["order", "order_fleet"]
 
 
 def order_fleet(config: Path, paths: RunPaths) -> None:
-    """Have the engine of the run at ``paths`` go by ``config``, where it knows another fleet, page or log."""
+    """Apply ``config`` to the instance at ``paths`` if its fleet or telemetry sources differ."""
     if waiting(paths, config).fleet or is_awaited(paths, read_settings(config)[0]):
         order("fleet", config, paths)
 
 
 def order(what: str, config: Path, paths: RunPaths) -> None:
-    """Give the command that orders the ``what`` of ``config``."""
+    """Run ``main.py WHAT set CONFIG`` for the instance at ``paths``."""
     argv = [sys.executable, str(MAIN), what, "set", str(config), "--run-dir", str(paths.root)]
-    # What goes wrong it says itself, and the run goes on with what it has.
+    # The command prints its own errors, and the instance keeps its current settings.
     subprocess.run(argv, check=False)

@@ -1,4 +1,4 @@
-"""Where this program's container stands on its machine: what Docker has to be told is named from there."""
+"""Maps paths in this program's container to host paths, which is what Docker expects."""
 
 import json
 import re
@@ -14,20 +14,20 @@ __all__ = ["HOW", "ON_THE_MACHINE", "Seat", "own_id", "seat_here", "seat_of"]
 
 MOUNTS = Path("/proc/self/mountinfo")
 _OWN_ID = re.compile(r"/([0-9a-f]{64})/(?:userdata/)?hostname /etc/hostname ")
-"""Docker and Podman lend each container a file with its name, also where it shares the machine's."""
+"""Finds the container ID in the /etc/hostname mount, which Docker and Podman add even with the host's name."""
 HOW = '--network host --volume /var/run/docker.sock:/var/run/docker.sock --volume "$PWD:/here" --workdir /here'
 
 
 class Seat(NamedTuple):
-    """From where somebody speaks with Docker."""
+    """The image and the bind mounts of the container that this process runs in."""
 
     image: str
-    """The container's own; empty outside of one."""
+    """The container's image. Empty outside a container."""
     lent: Mapping[str, str]
-    """What of the machine is seen here: by its path here, its path there."""
+    """The bind mounts, as a mapping from container path to host path."""
 
     def outside(self, path: str | Path) -> str:
-        """The path of the machine at which ``path`` lies; empty for what the container has alone."""
+        """Return the host path for ``path``, or "" if it exists only in the container."""
         here = PurePosixPath(path)
         for folder in (here, *here.parents):
             if there := self.lent.get(str(folder)):
@@ -39,27 +39,27 @@ ON_THE_MACHINE = Seat("", {"/": "/"})
 
 
 def own_id(mounts: str) -> str:
-    """The id of the container that has such ``mounts``, as Linux lists them; empty if it is none."""
+    """Return the container ID found in the mountinfo text ``mounts``, or "" outside a container."""
     found = _OWN_ID.search(mounts)
     return found[1] if found else ""
 
 
 def seat_of(container: Mapping[str, Any]) -> Seat | None:
-    """The seat in a ``container`` that Docker describes; None if it is not of our image."""
+    """Build the view from ``docker inspect`` output. Return None if the container is not of our image."""
     config = container.get("Config") or {}
     if OWN not in (config.get("Labels") or {}):
         return None
-    # A volume is Docker's own, and may go with the container.
+    # Ignore volumes, which Docker manages and may delete with the container.
     mounts = [it for it in container.get("Mounts") or () if it.get("Type") == "bind"]
     lent = {str(it["Destination"]): str(it["Source"]) for it in mounts}
     return Seat(str(config["Image"]), lent)
 
 
 async def seat_here() -> Seat:
-    """Where this process is.
+    """Return the image and bind mounts of this process's container, or the identity mapping on a host.
 
     Raises:
-        CommandError: in a container of which Docker tells nothing.
+        CommandError: This process is in a container that Docker cannot inspect.
     """
     name = own_id(MOUNTS.read_text(errors="replace"))
     if not name:

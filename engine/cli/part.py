@@ -1,6 +1,6 @@
-"""What the commands that run one part of the swarm share: the run's folder, and plain errors.
+"""Shared options and error handling for the commands that run one component of the swarm.
 
-Commands that only look at a run import it too, also on systems where no part of it can be loaded.
+Read-only commands import this module too, also on platforms where no component can be loaded.
 """
 
 import argparse
@@ -33,28 +33,28 @@ __all__ = [
 ]
 
 BUS = "IC_BUS"
-"""Names the servers of a bus that others run, as ``--bus`` does."""
+"""The environment variable that lists external bus servers, like ``--bus``."""
 _SERVER = re.compile(r"nats://[A-Za-z0-9.-]{1,253}:[0-9]{1,5}")
 
 Runner = Callable[[Coroutine[None, None, None]], None]
 
 
 def add_run_dir(parser: argparse.ArgumentParser) -> None:
-    """Declare ``--run-dir``."""
+    """Add a required ``--run-dir`` option."""
     parser.add_argument(
         "--run-dir", type=Path, required=True, metavar="DIR", help="folder of the run it belongs to"
     )
 
 
 def add_which_run(parser: argparse.ArgumentParser) -> None:
-    """Declare ``--run-dir`` of a command that finds the run itself, as ``run_named`` does."""
+    """Add an optional ``--run-dir`` option, for a command that uses ``run_named``."""
     parser.add_argument(
         "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
     )
 
 
 def add_private_dir(parser: argparse.ArgumentParser, whose: str) -> None:
-    """Declare ``--private-dir``."""
+    """Add the ``--private-dir`` option."""
     parser.add_argument(
         "--private-dir",
         type=Path,
@@ -64,7 +64,7 @@ def add_private_dir(parser: argparse.ArgumentParser, whose: str) -> None:
 
 
 def add_place(parser: argparse.ArgumentParser) -> None:
-    """Declare what a process needs that shares its run with other machines."""
+    """Add the options for a process whose data directory is shared with other machines."""
     add_private_dir(parser, "this process")
     parser.add_argument(
         "--bus",
@@ -76,10 +76,10 @@ def add_place(parser: argparse.ArgumentParser) -> None:
 
 
 def bus_servers(text: str) -> tuple[str, ...]:
-    """The servers in a list with commas; none where it is empty.
+    """Parse a comma-separated list of bus server URLs, which may be empty.
 
     Raises:
-        ArgumentTypeError: something else is in it. A password is: a URL ends in logs.
+        ArgumentTypeError: A URL is invalid. Passwords are not allowed, because URLs end up in logs.
     """
     servers = tuple(server.strip() for server in text.split(",") if server.strip())
     for server in servers:
@@ -91,10 +91,10 @@ def bus_servers(text: str) -> tuple[str, ...]:
 
 
 def address(text: str) -> tuple[str, int]:
-    """The host and port that ``text`` names.
+    """Parse ``HOST:PORT``.
 
     Raises:
-        ArgumentTypeError: it names none.
+        ArgumentTypeError: ``text`` is not a valid address.
     """
     host, _, port = text.rpartition(":")
     if not host or not port.isdigit() or int(port) >= 1 << 16:
@@ -103,10 +103,10 @@ def address(text: str) -> tuple[str, int]:
 
 
 def swarm_size(text: str) -> int:
-    """The number of agents that ``text`` names.
+    """Parse a number of agents.
 
     Raises:
-        ArgumentTypeError: there is no swarm of that size.
+        ArgumentTypeError: The number is not a supported swarm size.
     """
     try:
         return len(swarm_of(int(text)))
@@ -115,10 +115,10 @@ def swarm_size(text: str) -> int:
 
 
 def paths_of(args: argparse.Namespace) -> RunPaths:
-    """The run's files.
+    """Return the data directory paths for the parsed arguments.
 
     Raises:
-        CommandError: the folder does not exist.
+        CommandError: The directory does not exist.
     """
     root: Path = args.run_dir
     if not root.is_dir():
@@ -127,10 +127,10 @@ def paths_of(args: argparse.Namespace) -> RunPaths:
 
 
 def private_of(args: argparse.Namespace) -> Path | None:
-    """The private folder of a process whose bus is elsewhere; None where it has the run to itself.
+    """Return the private directory of a process that uses an external bus, or None otherwise.
 
     Raises:
-        CommandError: one of the two was named without the other.
+        CommandError: Only one of ``--bus`` and ``--private-dir`` was given.
     """
     private: Path | None = args.private_dir
     if bool(args.bus) != (private is not None):
@@ -143,10 +143,10 @@ def private_of(args: argparse.Namespace) -> Path | None:
 
 
 def run_named(run_dir: Path | None) -> RunPaths:
-    """The named run, whoever started it; without a name, the newest that is alive.
+    """Return the paths for ``run_dir``, or for the newest running instance if it is None.
 
     Raises:
-        CommandError: none is alive.
+        CommandError: No instance is running.
     """
     if run_dir is not None:
         return RunPaths(run_dir.resolve())
@@ -161,20 +161,20 @@ def run_part(
     run: Runner = asyncio.run,
     outlast: Callable[[], Awaitable[None]] | None = None,
 ) -> int:
-    """Run one part until its parent closes its standard input, or it is asked to stop.
+    """Run a component until its parent closes standard input, or it is asked to stop.
 
     Args:
-        part: what it does.
-        run: makes the event loop that it is done in.
-        outlast: how long it goes on without its parent; not at all without it.
+        part: The component's main coroutine.
+        run: The function that creates the event loop and runs the coroutine.
+        outlast: If given, the component outlives its parent until this coroutine returns.
 
     Raises:
-        CommandError: a file of the run is wrong; the message names it and the remedy.
+        CommandError: A file in the data directory is invalid. The message names it and the fix.
     """
     from engine.consensus.vote_log import VotesDamaged
     from engine.ledger.sqlite import LedgerDamaged
 
-    # What the world does to files: one line says it all, and where it came from in our code does not.
+    # These errors are about damaged files, so one line is more useful than a traceback.
     plain = (Malformed, KeyFileError, LedgerDamaged, VotesDamaged)
     try:
         run(_until_asked_to_stop(part, outlast))
@@ -191,7 +191,7 @@ def run_part(
 async def _until_asked_to_stop(
     part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
 ) -> None:
-    """Do ``part``, wherever it stands, until the lifeline ends; it cleans up before this returns."""
+    """Run ``part`` and cancel it when the process is asked to stop. Return after it has cleaned up."""
     from engine.process.parent_watch import lifeline_stdin
 
     orphaned = asyncio.Event() if outlast is not None else None
@@ -218,6 +218,6 @@ async def _until_asked_to_stop(
 
 
 def _first(group: BaseExceptionGroup[Exception]) -> Exception:
-    """One of the reasons in ``group``, however deep: tasks wrap what they raise."""
+    """Return the first exception in ``group``, unwrapping nested groups."""
     error = group.exceptions[0]
     return _first(error) if isinstance(error, BaseExceptionGroup) else error

@@ -1,4 +1,7 @@
-"""``main.py pause`` and ``resume``: planned work, watched and not mended, that ends by itself."""
+"""``main.py pause`` and ``resume``: start and end a maintenance window.
+
+During the window, services are monitored but not fixed. It expires automatically.
+"""
 
 import argparse
 from datetime import datetime
@@ -18,10 +21,10 @@ WITHIN_S = 20.0
 
 
 def seconds_in(text: str) -> int:
-    """Seconds in ``90m``, ``1h`` or ``1h30m``.
+    """Parse a duration such as ``90m``, ``1h`` or ``1h30m`` into seconds.
 
     Raises:
-        ArgumentTypeError: it is no span.
+        ArgumentTypeError: ``text`` is not a duration.
     """
     try:
         return seconds_of(text)
@@ -30,10 +33,10 @@ def seconds_in(text: str) -> int:
 
 
 def span_s(text: str) -> int:
-    """Seconds of planned work.
+    """Parse the length of a maintenance window into seconds.
 
     Raises:
-        ArgumentTypeError: it is no span, or longer than a month.
+        ArgumentTypeError: ``text`` is not a duration between one second and 30 days.
     """
     found = seconds_in(text)
     if not 0 < found <= LONGEST_S:
@@ -42,7 +45,6 @@ def span_s(text: str) -> int:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what ``pause`` takes."""
     parser.add_argument(
         "service", nargs="*", help="services to work on (without: what is paused now)"
     )
@@ -53,10 +55,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Announce planned work, or show what is announced.
+    """Start a maintenance window, or list the active ones.
 
     Raises:
-        CommandError: the engine does not answer, or the council does not count it.
+        CommandError: The engine does not respond, or the state machine rejects the command.
     """
     where = engine_named(args)
     if len(args.why) > MAX_TEXT:
@@ -82,7 +84,7 @@ async def _pause(asking: Asking, services: list[str], for_s: int, why: str) -> N
 
 
 async def resume(asking: Asking, services: list[str]) -> None:
-    """End planned work before its time: at ``services``, or everywhere where none is named."""
+    """End the maintenance windows of ``services`` early, or all windows if the list is empty."""
     named = services or sorted((await standing_of(asking)).paused)
     if not named:
         print("nothing is paused")

@@ -1,4 +1,4 @@
-"""``main.py place``: other machines that the swarm looks after, each with eyes and hands of its own."""
+"""``main.py place``: manages nodes, the other machines whose services the swarm monitors and fixes."""
 
 import argparse
 import sys
@@ -43,11 +43,10 @@ ENGINE = "engine"
 HOLDS_MS = 3_600_000
 WITHIN_S = 90.0
 MOST_TIMES, MOST_WITHIN_S, LONGEST_PERMIT_S = 100, 86_400, 30 * 86_400
-"""Of a permission; the first two are all that a ``Permit`` holds."""
+"""Limits of a permit. The first two are the largest values that a ``Permit`` can hold."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     actions = parser.add_subparsers(
         dest="action", metavar="add|token|list|bus|move|permit|spread|remove", required=True
     )
@@ -114,10 +113,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Add, list, move or remove.
+    """Run the selected subcommand.
 
     Raises:
-        CommandError: it cannot be done; the message says why, and what to do.
+        CommandError: The subcommand failed. The message gives the reason and the fix.
     """
     where = engine_named(args)
     match args.action:
@@ -153,7 +152,7 @@ def _say(line: str) -> None:
     print(line, flush=True)
 
 
-# --- those that there are ---------------------------------------------------------------------------
+# --- Existing nodes -------------------------------------------------------------------------------
 
 
 async def _state_of(where: RunPaths | Afar) -> tuple[ScreenState | None, str]:
@@ -175,7 +174,7 @@ async def _list(where: RunPaths | Afar, *, as_json: bool) -> None:
 
 
 def in_words(standing: LawStanding) -> Iterator[str]:
-    """Each place, and what runs there."""
+    """Yield one line for each node, with its services."""
     at: dict[str, list[str]] = {place: [] for place in ("", *standing.posts.values())}
     for spec in standing.fleet.service:
         at.setdefault(spec.place, []).append(str(spec.name))
@@ -192,7 +191,7 @@ async def _move(where: RunPaths | Afar, service: str, place: str) -> None:
         raise CommandError(f"no place {place!r}; there are {', '.join(places)}", exit_code=2)
     if fleet.spec(ServiceName(service)) is None:
         raise CommandError(f"no service {service!r} in this fleet", exit_code=2)
-    # As long as both are there, the newcomer is called otherwise.
+    # While both copies exist, the new one has the node's name as a suffix.
     twin = ServiceName(f"{service}-{place}")
     if isinstance(where, RunPaths) and not _runs_at(where, fleet, service, twin, places[place]):
         look = "main.py join --look" if places[place] else "main.py connect"
@@ -206,7 +205,7 @@ async def _move(where: RunPaths | Afar, service: str, place: str) -> None:
         if it.name != twin
     )
     calls = tuple(it for it in fleet.call if twin not in (it.caller, it.callee))
-    # What the machine may do alone where it stood says nothing of another one.
+    # A permit for the old node does not carry over to the new one.
     permits = tuple(it for it in fleet.permit if it.service not in (service, twin))
     wanted = msgspec.structs.replace(fleet, service=services, call=calls, permit=permits)
     ordered = await have_ordered(asking, fleet_order(standing, wanted), WITHIN_S)
@@ -215,7 +214,7 @@ async def _move(where: RunPaths | Afar, service: str, place: str) -> None:
 
 
 def _runs_at(paths: RunPaths, fleet: Manifest, service: str, twin: ServiceName, place: str) -> bool:
-    """Whether the machine at ``place`` has found ``service``, by whichever name."""
+    """Check whether the node ``place`` has discovered ``service``, under that name or as ``twin``."""
     if not place:
         settings = settings_of(paths)
         return settings is not None and service in settings.resources

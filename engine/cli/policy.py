@@ -1,8 +1,8 @@
-"""``main.py policy``: what the swarm may do alone, and another policy, by an ordered epoch.
+"""``main.py policy``: shows or changes what the swarm may do without approval.
 
-The operator's signed order goes into the log; the quorum brings the epoch to its end, and the charter
-of the next one holds the new policy. The command may end at any moment: what was ordered happens all
-the same.
+The operator's signed command goes into the log, the quorum ends the current epoch, and the next
+epoch's configuration contains the new policy. It is safe to interrupt this command: a change that
+is in the log still takes effect.
 """
 
 import argparse
@@ -36,12 +36,11 @@ from engine.vocabulary import Duty, Risk
 __all__ = ["Ordering", "add_arguments", "run"]
 
 WITHIN_S = 90.0
-"""Filling an epoch up takes some 130 to 190 batches: seconds on a quiet machine."""
+"""Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
 TELL_EVERY_S = 2.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "word", nargs="?", choices=["set"], help="set: order the policy in FILE (without: show)"
     )
@@ -63,10 +62,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Show the policy of a run, or have another one ordered.
+    """Show the instance's policy, or change it.
 
     Raises:
-        CommandError: the file is wrong, the engine does not answer, or the order does not count.
+        CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
     if args.word is None:
         where = engine_named(args)
@@ -85,7 +84,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _left_out(file: Path) -> list[Risk]:
-    """The risks of which a policy's file says nothing; settings have their say elsewhere."""
+    """Return the risk levels that a policy file omits. Return none for a full settings file."""
     tables = tables_in(file)
     if tables.keys() & {"fleet", "service"}:
         return []
@@ -93,7 +92,7 @@ def _left_out(file: Path) -> list[Risk]:
 
 
 def _check_looser(before: Rules, wanted: Rules, left_out: Iterable[Risk]) -> None:
-    """Who changes one span does not mean to let the swarm do more alone."""
+    """Ask for confirmation if an omitted risk level would fall back to a more permissive default."""
     for risk in left_out:
         old, new = before.automation.mode(risk), wanted.automation.mode(risk)
         if new.stricter(old) is new:
@@ -102,7 +101,7 @@ def _check_looser(before: Rules, wanted: Rules, left_out: Iterable[Risk]) -> Non
             f'the file does not name automation.{risk}, so "{old}" becomes the default "{new}"; '
             f'to keep it, write {risk} = "{old}" under [automation]'
         )
-        # A script gets what it has always got.
+        # Without a terminal, continue as before, so that scripts keep working.
         default = not (sys.stdin.isatty() and sys.stdout.isatty())
         if not Questions(take_defaults=False).agreed("Let the swarm do more?", default=default):
             raise CommandError("nothing was ordered")
@@ -132,7 +131,7 @@ def _say(line: str) -> None:
     print(line, flush=True)
 
 
-# --- showing --------------------------------------------------------------------------------------
+# --- Showing the policy ---------------------------------------------------------------------------
 
 
 async def _show(where: RunPaths | Afar) -> None:
@@ -142,7 +141,7 @@ async def _show(where: RunPaths | Afar) -> None:
 
 
 async def _show_own_words(where: RunPaths | Afar) -> None:
-    """Say where the policy does not count, since people trust a service more or less."""
+    """Print the services whose own trust settings override the policy."""
     fleet = (await standing_of(Asking(where))).fleet
     own = [spec.name for spec in fleet.service if spec.may] if fleet.earns_trust else []
     if own:
@@ -155,7 +154,7 @@ async def _standing(asking: Asking) -> PolicyStanding:
 
 
 def in_words(standing: PolicyStanding) -> Iterator[str]:
-    """The policy in force, since when, field by field, and what is ordered instead."""
+    """Yield lines that describe the effective policy, when it took effect, and any pending change."""
     yield f"in force    {standing.policy.hex()[:12]}: {standing.rules.in_words()}"
     yield f"since       epoch {standing.since_epoch}, from entry {standing.since_entry} on"
     sections: dict[str, dict[str, object]] = msgspec.to_builtins(standing.rules)
@@ -175,18 +174,18 @@ def _still(standing: PolicyStanding) -> str:
     return f"{standing.boundary} (now {standing.executed})"
 
 
-# --- ordering -------------------------------------------------------------------------------------
+# --- Changing the policy --------------------------------------------------------------------------
 
 
 class Ordering:
-    """One order for another policy, as its operator sees it."""
+    """Submits one policy change and follows it until it takes effect."""
 
     def __init__(self, paths: RunPaths | Afar, wanted: Rules, tell: Callable[[str], None]) -> None:
-        """Order ``wanted``; each step that is reached is told in a line.
+        """Prepare a change to ``wanted``. ``tell`` receives one progress line per step.
 
         Raises:
-            Malformed: the genesis cannot be read.
-            KeyFileError: the operator's key cannot be used.
+            Malformed: The genesis cannot be read.
+            KeyFileError: The operator key cannot be used.
         """
         self._asking = Asking(paths)
         self._wanted = wanted.ordered
@@ -194,11 +193,10 @@ class Ordering:
         self._started = time.monotonic()
 
     async def carry_out(self, within_s: float) -> PolicyStanding:
-        """Do it; returns how it stands when the policy counts.
+        """Submit the change, wait until it takes effect, and return the new policy status.
 
         Raises:
-            CommandError: it was refused, or did not come to its end in time; says in which state
-                it is and what to do.
+            CommandError: The change was rejected or timed out. The message gives its state and the next step.
         """
         deadline = self._started + within_s
         before = await _standing(self._asking)
@@ -216,7 +214,7 @@ class Ordering:
         return after
 
     async def _order(self, epoch: int, deadline: float) -> None:
-        """Have the order in the log, or the reason why it does not count there."""
+        """Submit the change until it is in the log. Raise ``CommandError`` if it is rejected."""
         said, commands = -SAY_AGAIN_S, set[str]()
         while True:
             standing = await _standing(self._asking)
@@ -253,7 +251,7 @@ class Ordering:
             await asyncio.sleep(LOOK_EVERY_S)
 
     def _counts(self, standing: PolicyStanding, before: int) -> bool:
-        """Whether an epoch after ``before`` has begun with it."""
+        """Check whether an epoch later than ``before`` has begun with the wanted policy."""
         return standing.epoch > before and standing.rules == self._wanted
 
     @staticmethod

@@ -1,7 +1,7 @@
-"""The program's name as its user calls it, in all that it says.
+"""Makes the program's output use the command name that the user actually runs.
 
-The code says ``main.py``. In an installed copy nobody can call that, so there it is replaced where
-it leaves the process: in every line on standard output and standard error.
+Messages in the code say ``main.py``, which does not exist in an installed copy. There the name is
+replaced in everything written to standard output and standard error.
 """
 
 import io
@@ -21,14 +21,14 @@ ANYWHERE = frozenset(
         *("policy", "report", "resume", "runbook", "thaw", "trust", "verify", "window"),
     }
 )
-"""The commands for people, who may sit at a Mac or at Windows; all others work beside the services."""
+"""Client commands that also work on macOS and Windows. All others need Linux."""
 
 
 class Renaming(io.TextIOWrapper):
-    """A text stream in which ``main.py COMMAND`` gets the program's other name."""
+    """A text stream that replaces ``main.py`` in ``main.py COMMAND`` with the installed name."""
 
     def __init__(self, stream: TextIO, name: str, commands: Iterable[str]) -> None:
-        """Write to what ``stream`` writes to, in the same way."""
+        """Wrap the buffer of ``stream``, with the same encoding and error handling."""
         super().__init__(
             stream.buffer,
             encoding=stream.encoding,
@@ -40,16 +40,18 @@ class Renaming(io.TextIOWrapper):
         self._call = re.compile(rf"(?<![\w./-])main\.py(?=\s+(?:--[a-z]|(?:{words})\b))")
 
     def write(self, text: str) -> int:
-        """Write ``text``; how long it was."""
+        """Write ``text`` with the name replaced, and return its original length."""
         super().write(self._call.sub(self._name, text))
         return len(text)
 
 
 def rename_output(commands: Iterable[str]) -> None:
-    """Have this process name the program as it is called here, in letters that every reader can have."""
+    """Make standard output and error use the installed command name, and UTF-8 on Windows."""
     if sys.platform == "win32":
         for stream in (sys.stdout, sys.stderr):
-            stream.reconfigure(encoding="utf-8")  # A pipe would get those of one country.
+            stream.reconfigure(
+                encoding="utf-8"
+            )  # A pipe would otherwise use the locale's code page.
     if not INSTALLED:
         return
     names = tuple(commands)
@@ -58,7 +60,7 @@ def rename_output(commands: Iterable[str]) -> None:
 
 
 def unsuitable(platform: str, version: tuple[int, int], command: str | None = "up") -> str:
-    """Why ``command`` cannot run on this platform and Python, with the remedy; empty if it can."""
+    """Return why ``command`` cannot run on this platform and Python version, or "" if it can."""
     if platform != "linux" and command is not None and command not in ANYWHERE:
         here = {"darwin": "macOS", "win32": "Windows"}.get(platform, platform)
         return (

@@ -1,4 +1,4 @@
-"""Questions with a default, to people at a terminal; anybody else is told what was taken instead."""
+"""Terminal prompts with defaults. Without a terminal, the default is used and printed."""
 
 import sys
 from collections.abc import Sequence
@@ -7,17 +7,17 @@ __all__ = ["Questions"]
 
 
 class Questions:
-    """Asks, where somebody can answer and wants to."""
+    """Prompts the user, unless there is no terminal or ``take_defaults`` is set."""
 
     def __init__(self, *, take_defaults: bool) -> None:
         self._may_ask = not take_defaults and sys.stdin.isatty() and sys.stdout.isatty()
 
     def agreed(self, question: str, *, default: bool) -> bool:
-        """Whether the answer is yes."""
+        """Ask a yes/no question and return True for yes."""
         return self.choice(question, ("yes", "no"), "yes" if default else "no") == "yes"
 
     def choice(self, question: str, options: Sequence[str], default: str) -> str:
-        """One of ``options``, which may be shortened as long as it is clear which is meant."""
+        """Ask the user to pick one of ``options``. Any unique prefix is accepted."""
         if not self._may_ask:
             print(f"{question} {default} (taken; nobody was asked)", flush=True)
             return default

@@ -1,4 +1,4 @@
-"""``main.py record``: saves a stretch of live telemetry as a recording that ``evaluate`` replays."""
+"""``main.py record``: saves a period of live telemetry as a recording for ``evaluate``."""
 
 import argparse
 import re
@@ -20,7 +20,6 @@ _UNITS = {"s": 1.0, "m": 60.0, "h": 3_600.0}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument("folder", type=Path, help="the new folder of the recording")
     where = parser.add_mutually_exclusive_group()
     where.add_argument(
@@ -47,10 +46,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def seconds(text: str) -> float:
-    """The length of a span such as ``90s``.
+    """Parse a duration such as ``90s`` into seconds.
 
     Raises:
-        ArgumentTypeError: it is none.
+        ArgumentTypeError: ``text`` is not a duration.
     """
     match = re.fullmatch(r"(\d+(?:\.\d+)?)([smh])", text)
     if match is None:
@@ -59,10 +58,10 @@ def seconds(text: str) -> float:
 
 
 def moment(text: str) -> float:
-    """Unix seconds of a time such as ``2026-01-31T12:00:00Z``; without a zone, this machine's.
+    """Parse a Unix or ISO 8601 time into Unix seconds. A time without a zone is local time.
 
     Raises:
-        ArgumentTypeError: it is none.
+        ArgumentTypeError: ``text`` is not a time.
     """
     try:
         return float(text)
@@ -77,7 +76,7 @@ def moment(text: str) -> float:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Cut the recording and say what is in it."""
+    """Write the recording and print a summary of its contents."""
     if args.last is not None and (args.since is not None or args.to is not None):
         raise CommandError(
             "--last is the end of the tape; it goes without --from and --to", exit_code=2
@@ -106,7 +105,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _sources(args: argparse.Namespace) -> tuple[Path, Path]:
-    """The tape and the manifest of what is to be recorded."""
+    """Return the paths of the telemetry buffer and the fleet manifest to record from."""
     if args.ledger is not None:
         folder: Path = args.ledger.parent
         return folder / TAPE, folder / RunPaths(folder).manifest.name

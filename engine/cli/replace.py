@@ -1,9 +1,11 @@
-"""``main.py agent replace ID``: a new key and a new process for an agent, by an ordered epoch.
+"""``main.py agent replace ID``: gives an agent a new key and a new process, at an epoch change.
 
-Four steps, each of which says how far it is: a successor makes its key and claims the place; the
-operator's signed order goes into the log; the old quorum brings the epoch to its end; the successor
-takes its place. The command may end at any moment: what was ordered happens all the same, what was
-not leaves a successor that waits, and the same command goes on from there.
+There are four steps, and each prints its progress. A successor process creates a key and signs a
+claim. The operator's signed command goes into the log. The old quorum ends the epoch. The successor
+takes over.
+
+It is safe to interrupt this command. A change that is in the log still takes effect. Otherwise the
+successor waits, and repeating the command continues from there.
 """
 
 import asyncio
@@ -29,15 +31,15 @@ from engine.vocabulary import AgentId
 __all__ = ["WITHIN_S", "Replacement", "Watch", "replace_agent"]
 
 WITHIN_S = 90.0
-"""Filling an epoch up takes some 130 to 190 batches: seconds on a quiet machine."""
+"""Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
 LONGEST_WAIT_S = 1_800.0
-"""Progress extends the wait for one agent up to this time."""
+"""Upper limit on the wait for one agent, however much progress it makes."""
 CPU_STEP_S = 5
 """CPU seconds that count as progress. An idle agent uses less within ``WITHIN_S``."""
 
 
 def replace_agent(paths: RunPaths, agent: AgentId, within_s: float) -> int:
-    """Have ``agent`` of the run at ``paths`` replaced, telling each step; the exit code."""
+    """Replace ``agent`` in the instance at ``paths``, printing each step. Return the exit code."""
 
     def tell(line: str) -> None:
         print(line, flush=True)
@@ -47,18 +49,18 @@ def replace_agent(paths: RunPaths, agent: AgentId, within_s: float) -> int:
 
 
 class Watch(NamedTuple):
-    """How a replacement follows a successor that may need minutes to replay the ledger."""
+    """Callbacks for following a successor that may need minutes to replay the ledger."""
 
     cpu_s: Callable[[int], int]
     """Returns the CPU seconds that the successor of this generation has used."""
     advice: str
-    """Where its log is, and how to continue after a timeout."""
+    """A hint for the timeout error: where the successor's log is, and how to continue."""
     on_key_change: Callable[[], Awaitable[None]]
-    """Called once its key is in effect, which may be long before it is healthy."""
+    """Called when the successor's key takes effect, which may be long before it is healthy."""
 
 
 class Replacement:
-    """One replacement, as its operator sees it."""
+    """Replaces one agent and follows the replacement until the successor is healthy."""
 
     def __init__(
         self,
@@ -68,14 +70,14 @@ class Replacement:
         start: Callable[[], int] | None = None,
         watch: Watch | None = None,
     ) -> None:
-        """Replace ``agent``; each step that is reached is told in a line.
+        """Prepare to replace ``agent``. ``tell`` receives one progress line per step.
 
-        ``start`` has its successor started on another machine than the engine's, and says which one it is.
-        With ``watch``, the timeout starts again whenever the replacement makes progress.
+        ``start``, if given, starts the successor on another node and returns its generation number.
+        With ``watch``, the timeout restarts whenever the replacement makes progress.
 
         Raises:
-            Malformed: the genesis cannot be read.
-            KeyFileError: the operator's key cannot be used.
+            Malformed: The genesis cannot be read.
+            KeyFileError: The operator key cannot be used.
         """
         self._paths = paths
         self._agent = agent
@@ -88,11 +90,10 @@ class Replacement:
         self._generation = self._cpu_s = self._executed = 0
 
     async def carry_out(self, within_s: float) -> Standing:
-        """Do it; returns how the swarm stands afterwards.
+        """Perform the replacement and return the swarm's status afterwards.
 
         Raises:
-            CommandError: it was refused, or did not come to its end in time; says in which state
-                it is and what to do.
+            CommandError: The change was rejected or timed out. The message gives its state and the next step.
         """
         self._within_s = within_s
         generation = self._generation = await self._start_successor()
@@ -109,7 +110,7 @@ class Replacement:
         )
         return after
 
-    # --- the steps --------------------------------------------------------------------------------
+    # --- Steps ------------------------------------------------------------------------------------
 
     async def _start_successor(self) -> int:
         if self._start is not None:
@@ -118,7 +119,7 @@ class Replacement:
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
 
     async def _claim(self, generation: int) -> Claimed:
-        """What the successor claims in the epoch that is now."""
+        """Wait for the successor's signed claim for the current epoch, and return it."""
         while True:
             standing = await self._standing()
             found = read_claim(self._paths.claim(self._agent, generation))
@@ -130,7 +131,7 @@ class Replacement:
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def _order(self, claimed: Claimed) -> None:
-        """Have the order in the log, or the reason why it does not count there."""
+        """Submit the replacement until it is in the log. Raise ``CommandError`` if it is rejected."""
         said = -SAY_AGAIN_S
         while True:
             standing = await self._standing()
@@ -185,7 +186,7 @@ class Replacement:
             raise CommandError(f"not replaced in time: {state}; {advice}")
 
     def _has_progressed(self, standing: Standing) -> bool:
-        """Check whether the successor has computed, or the epoch has come closer to its end."""
+        """Check whether the successor has used more CPU time, or the epoch is closer to its end."""
         if self._watch is None:
             return False
         # Only a new maximum counts: a process that keeps crashing starts from zero each time.

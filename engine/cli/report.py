@@ -1,4 +1,4 @@
-"""``main.py report``: what the swarm would have done, beside what people did."""
+"""``main.py report``: compares what the swarm would have done with what people did."""
 
 import argparse
 import re
@@ -23,15 +23,15 @@ __all__ = ["add_arguments", "run"]
 
 DAY_S = UNITS_S["d"]
 _SPECIAL = re.compile(r"([\\`*_{}\[\]<>#|~&!])")
-"""What means something in Markdown."""
+"""Matches the characters that are special in Markdown."""
 Told = Sequence[tuple["Account", "Instead"]]
 
 
 def since_ms(text: str) -> int:
-    """The Unix time of ``2026-05-01``, ``2026-05-01T03:00`` or of ``36h`` ago.
+    """Parse ``2026-05-01``, ``2026-05-01T03:00`` or an age such as ``36h`` into Unix milliseconds.
 
     Raises:
-        ArgumentTypeError: it is neither.
+        ArgumentTypeError: ``text`` is neither a date nor a duration.
     """
     try:
         return int(datetime.fromisoformat(text).timestamp() * 1_000)
@@ -46,7 +46,6 @@ def since_ms(text: str) -> int:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     span = parser.add_mutually_exclusive_group()
     span.add_argument("--day", action="store_true", help="the last 24 hours (default)")
     span.add_argument("--week", action="store_true", help="the last seven days")
@@ -63,7 +62,7 @@ def run(args: argparse.Namespace) -> int:
     """Print the report.
 
     Raises:
-        CommandError: there is no run, or its ledger cannot be read.
+        CommandError: There is no instance, or its ledger cannot be read.
     """
     if (code := read_there(args)) is not None:
         return code
@@ -82,12 +81,12 @@ def run(args: argparse.Namespace) -> int:
 
 
 def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
-    """Every incident of a run since ``start_ms``, with what happened instead.
+    """Return each incident since ``start_ms``, paired with what actually happened to the service.
 
     Raises:
-        Malformed: the ledger, or a file beside it, cannot be used.
+        Malformed: The ledger, or a file next to it, cannot be used.
     """
-    # Half a second of imports: not for --help.
+    # These imports take half a second, which would slow down --help.
     from engine.council import Council
     from engine.council.entry_times import RECEIPT_NOTE, dated
     from engine.ledger.lie_evidence import convicts
@@ -117,11 +116,11 @@ def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
     return [(it, instead(it, runs, now_ms, ours)) for it in accounts.since(start_ms)]
 
 
-# --- in words ---------------------------------------------------------------------------------------
+# --- Formatting -----------------------------------------------------------------------------------
 
 
 def in_text(told: Told, start_ms: int) -> Iterator[str]:
-    """For a terminal."""
+    """Yield the lines of the report as plain text."""
     yield _summary(told, start_ms)
     for account, other in told:
         yield ""
@@ -138,7 +137,7 @@ def in_text(told: Told, start_ms: int) -> Iterator[str]:
 
 
 def in_markdown(told: Told, start_ms: int) -> Iterator[str]:
-    """To pass on."""
+    """Yield the lines of the report as Markdown."""
     yield f"# {_summary(told, start_ms)}"
     for account, other in told:
         yield f"\n## {_escaped(f'{_span(account)} {account.title}')}\n"
@@ -189,10 +188,10 @@ def _clock(at_ms: int, form: str = "%H:%M:%S") -> str:
 
 
 def _plain(text: str) -> str:
-    """``text`` as a terminal may get it: people's words can hold colours and line ends."""
+    """Replace unprintable characters with spaces. User text may contain escape codes and newlines."""
     return "".join(it if it.isprintable() else " " for it in text)
 
 
 def _escaped(text: str) -> str:
-    """``text`` as Markdown that shows just that."""
+    """Escape ``text`` so that Markdown renders it literally."""
     return _SPECIAL.sub(r"\\\1", _plain(text))

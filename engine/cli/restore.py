@@ -1,4 +1,4 @@
-"""``main.py restore``: makes a new run's folder of a backup, and says what comes next."""
+"""``main.py restore``: creates a new data directory from a backup."""
 
 import argparse
 import shlex
@@ -19,7 +19,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument("file", type=Path, metavar="FILE", help="what `main.py backup` wrote")
     parser.add_argument("folder", type=Path, metavar="RUN", help="the run's new folder")
     parser.add_argument(
@@ -30,7 +29,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Restore it, and say how it goes on."""
+    """Restore the backup and print the next steps."""
     try:
         with Progress("restored") as told:
             found = restore(

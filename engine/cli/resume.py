@@ -1,4 +1,4 @@
-"""``main.py resume``: end planned work before its time."""
+"""``main.py resume``: ends a maintenance window early."""
 
 import argparse
 
@@ -10,16 +10,15 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument("service", nargs="*", help="where the work is over (without: everywhere)")
     add_which_engine(parser)
 
 
 def run(args: argparse.Namespace) -> int:
-    """Have the swarm look after services again.
+    """End the maintenance windows of the given services, or of all services.
 
     Raises:
-        CommandError: the engine does not answer, or the council does not count it.
+        CommandError: The engine does not respond, or the state machine rejects the command.
     """
     where = engine_named(args)
     run_errand(lambda: resume(Asking(where), args.service))

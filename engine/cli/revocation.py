@@ -1,4 +1,4 @@
-"""``operator dismiss``: revoke an operator together with what that operator issued."""
+"""``operator dismiss``: revokes an operator, with that operator's invitations and join tokens."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -27,13 +27,13 @@ def _say(line: str) -> None:
 
 
 async def revoke_operator(asking: Asking, name: AuthorId) -> None:
-    """Revoke the key or the invitation of ``name``, and report what remains of that operator's doing.
+    """Revoke the key or invitation of ``name``, and report whose access granted by ``name`` remains.
 
-    From format 4 on the ledger itself voids the operator's invitations and join tokens. An older
-    invitation has no recorded issuer, so revoking an admin voids all of those.
+    From ledger format 4 on, the ledger itself voids the operator's invitations and join tokens.
+    Older invitations have no recorded issuer, so revoking an admin voids all of them.
 
     Raises:
-        CommandError: there is no such operator, or the change was not ordered.
+        CommandError: There is no such operator, or the change was not committed.
     """
     before = await standing_of(asking)
     if name in before.join_tokens:
@@ -60,7 +60,10 @@ async def revoke_operator(asking: Asking, name: AuthorId) -> None:
 async def _void_unattributed(
     asking: Asking, standing: LawStanding, voided: set[AuthorId]
 ) -> LawStanding | None:
-    """Revoke each invitation without a recorded issuer, and add it to ``voided``; None if there is none."""
+    """Revoke each invitation that has no recorded issuer, and add its name to ``voided``.
+
+    Return the status after the last revocation, or None if there was none.
+    """
     ordered = None
     for name in sorted(standing.invited.keys() - standing.issuers.keys()):
         try:

@@ -1,4 +1,4 @@
-"""Where the run of a settings file lives, and what of the file does not count there yet."""
+"""Finds the data directory for a settings file, and the settings that are not yet in effect there."""
 
 from collections.abc import Container, Iterator
 from pathlib import Path
@@ -20,18 +20,18 @@ __all__ = ["LawNow", "Waiting", "law_in", "run_folder", "waiting"]
 
 
 def run_folder(config: Path) -> Path:
-    """The folder in which the run of ``config`` goes on at each start."""
+    """Return the default data directory for ``config``. It is the same at every start."""
     return platformdirs.user_state_path("incident-commander") / config.stem
 
 
 class Waiting(msgspec.Struct, frozen=True):
-    """What a file says and a run does not go by yet: only an order in its log changes that."""
+    """Changes in a settings file that take effect only when an operator applies them."""
 
     fleet: tuple[str, ...] = ()
     policy: str = ""
 
     def lines(self, config: Path) -> Iterator[str]:
-        """For people, each with the command that orders it."""
+        """Yield a message for each kind of pending change, with the command that applies it."""
         if self.fleet:
             yield f"not in force yet: {'; '.join(self.fleet)}; order it: main.py fleet set {config}"
         if self.policy:
@@ -39,10 +39,10 @@ class Waiting(msgspec.Struct, frozen=True):
 
 
 def waiting(paths: RunPaths, config: Path) -> Waiting:
-    """What of ``config`` does not count in the run at ``paths``; nothing where that begins anew.
+    """Return the changes in ``config`` that are not in effect at ``paths``. A new instance has none.
 
     Raises:
-        Malformed: the file is wrong.
+        Malformed: The file is invalid.
     """
     settings, wanted, rules = read_settings(config)
     now = law_in(paths)
@@ -55,16 +55,16 @@ def waiting(paths: RunPaths, config: Path) -> Waiting:
 
 
 class LawNow(msgspec.Struct, frozen=True):
-    """What a run goes by, as its own ledger has it."""
+    """The fleet and policy that are in effect in an instance, according to its ledger."""
 
     fleet: Manifest
     rules: Rules
     ordered: bool
-    """Whether somebody has had another policy ordered since the run was founded."""
+    """Whether the policy has been changed since bootstrap."""
 
 
 def law_in(paths: RunPaths) -> LawNow | None:
-    """What the run at ``paths`` goes by; None where there is none yet, or it is damaged."""
+    """Return the instance's effective fleet and policy, or None if it is new or damaged."""
     if not paths.genesis.exists():
         return None
     try:
@@ -77,16 +77,17 @@ def law_in(paths: RunPaths) -> LawNow | None:
             finally:
                 store.close()
     except (LedgerDamaged, Malformed):
-        # The engine says at once what is wrong with it.
+        # The engine reports the damage when it starts.
         return None
     changed = amendments_of(constitution)
     return LawNow(changed.fleet or fleet, changed.rules or policy, changed.rules is not None)
 
 
 def _watched(manifest: Manifest, pinned: Container[str]) -> Manifest:
-    """``manifest`` without what is no change: live releases, trust, and how a call became known.
+    """Return ``manifest`` without the fields that a comparison must ignore.
 
-    What restarts a service counts where that is ``pinned``.
+    These are releases, trust modes and how each call was discovered. Resource bindings are kept
+    only for the services in ``pinned``.
     """
     services = tuple(
         msgspec.structs.replace(

@@ -1,4 +1,4 @@
-"""``main.py runbook``: finds the runbook that helps, and what was done when it happened before."""
+"""``main.py runbook``: searches runbooks and similar past incidents."""
 
 import argparse
 import sys
@@ -30,7 +30,6 @@ PIPED_WIDTH = 100
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "words",
         nargs="*",
@@ -70,10 +69,10 @@ def _most(text: str) -> int:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Find; 1 where nothing fits.
+    """Search and print the results. Return 1 if nothing matches.
 
     Raises:
-        CommandError: there is neither a run nor a folder, or one of them cannot be read.
+        CommandError: There is neither an instance nor a runbook directory, or one cannot be read.
     """
     if args.folder is None and (code := read_there(args)) is not None:
         return code
@@ -112,7 +111,7 @@ def _incidents(ledger: Path | None) -> "Sequence[PastIncident]":
 
 
 def _ledger(args: argparse.Namespace) -> Path | None:
-    """Whose past is searched, too; None where only a folder was named and nothing ever ran."""
+    """Return the ledger whose incidents are searched, or None if there is only a runbook directory."""
     from engine.postmortem.past import ledger_at
 
     if args.ledger is not None:
@@ -128,7 +127,7 @@ def _ledger(args: argparse.Namespace) -> Path | None:
 def _question(
     args: argparse.Namespace, incidents: "Sequence[PastIncident]"
 ) -> "tuple[Question, str]":
-    """What is looked for, and the key of the incident for which; empty for what somebody typed."""
+    """Return the search query and the key of the incident it is for. The key is "" for a typed query."""
     from engine.library.entry import Question
     from engine.library.library import question_for
     from engine.library.lived import is_real
@@ -147,7 +146,7 @@ def _question(
 
 
 def _found(library: "RunLibrary", question: "Question", most: int) -> "list[Found]":
-    """The best of each source: many incidents must not hide the one runbook."""
+    """Return the best matches of each source, so that many incidents cannot crowd out a runbook."""
     from engine.library.entry import Source
 
     return [
@@ -163,7 +162,7 @@ def _progress(line: str) -> None:
         sys.stderr.flush()
 
 
-# --- what is shown --------------------------------------------------------------------------------
+# --- Output ---------------------------------------------------------------------------------------
 
 
 def _show(

@@ -1,4 +1,4 @@
-"""``main.py scribe``: the process that has language models write, and alone holds their key."""
+"""``main.py scribe``: runs the LLM worker, the only process that holds the LLM API key."""
 
 import argparse
 
@@ -10,11 +10,10 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     add_run_dir(parser)
     add_private_dir(parser, "the engine")
 
 
 def run(args: argparse.Namespace) -> int:
-    """Be the scribe until standard input ends."""
+    """Run the LLM worker until standard input closes."""
     return run_part(run_scribe(RunPaths(args.run_dir, args.private_dir)))

@@ -1,4 +1,4 @@
-"""Moves agents to other machines and back: each gets a new process there, with a key that is made there."""
+"""Moves agents between nodes. Each moved agent gets a new process and a key created on its new node."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -22,10 +22,10 @@ __all__ = ["move_agents", "spread_agents"]
 
 
 async def spread_agents(paths: RunPaths) -> None:
-    """Let the agents stand on as many machines as there are.
+    """Distribute the agents over as many nodes as possible.
 
     Raises:
-        CommandError: there is no other machine, or one does not start its agent in time.
+        CommandError: There is no other node, or a node does not start its agent in time.
     """
     standing = await standing_of(Asking(paths))
     places = [at for at in standing.posts.values() if at]
@@ -38,10 +38,10 @@ async def spread_agents(paths: RunPaths) -> None:
 
 
 async def move_agents(paths: RunPaths, moves: Mapping[AgentId, str]) -> None:
-    """Give each agent a process on the machine that ``moves`` names: one after the other, so a quorum stays.
+    """Move each agent to its node in ``moves``, one at a time so that the quorum is kept.
 
     Raises:
-        CommandError: one does not come up there in time; those before it have moved.
+        CommandError: An agent does not start in time. The agents before it have already moved.
     """
     asking = Asking(paths)
     if moves:
@@ -69,7 +69,7 @@ async def _record_move(
         if at != place and agent in hosted:
             host_at(paths, host, _without(hosted, agent))
     if standing.agents.get(agent, HERE) == place:
-        return  # A command that was cut off had not said that it had moved.
+        return  # An interrupted command has already recorded the move.
     moved = partial(Moved, name=AuthorId(agent), place=place)
     ordered = await have_ordered(asking, moved, WITHIN_S)
     await until_next_epoch(asking, ordered, _say, WITHIN_S)
@@ -89,7 +89,7 @@ def _say(line: str) -> None:
 
 
 def _start(paths: RunPaths, standing: LawStanding, agent: AgentId, place: str) -> int:
-    """Have the machine at ``place`` start a successor of ``agent``; which one it is."""
+    """Ask the node ``place`` to start a successor of ``agent``, and return its generation number."""
     host = _host_of(standing, place)
     hosted = hosted_at(paths, host)
     if agent not in hosted:
@@ -99,7 +99,7 @@ def _start(paths: RunPaths, standing: LawStanding, agent: AgentId, place: str) -
 
 
 def _host_of(standing: LawStanding, place: str) -> AuthorId:
-    """Whose process gives agents theirs at ``place``; empty for the engine's own machine."""
+    """Return the author ID of the node process at ``place``, or "" for the engine's host."""
     return next((name for name, at in standing.posts.items() if at and at == place), AuthorId(""))
 
 
@@ -108,7 +108,7 @@ def _without(hosted: Mapping[AgentId, int], agent: AgentId) -> dict[AgentId, int
 
 
 async def _be_heard(paths: RunPaths, asking: Asking) -> None:
-    """Have the engine's own word on its machine count for agents elsewhere."""
+    """Register the engine's reporting key, so that remote agents accept its reports about its host."""
     standing = await standing_of(asking)
     if ENGINE in standing.posts:
         return

@@ -1,4 +1,4 @@
-"""What of edited settings a run takes up while it goes on, and the command for what it does not."""
+"""Passes edited settings to a running instance, and explains which changes need another step."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,16 +18,19 @@ _AT_ONCE = frozenset(
         *("limit", "log", "mcp", "prometheus", "promise"),
     }
 )
-"""What is listened to and asked (``engine.settings_watch``)."""
+"""Sections that the engine reloads while it runs (``engine.settings_watch``)."""
 _BY_POLICY = frozenset({"policy", "automation", "handover"})
 _ORDERED = frozenset({"fleet", "resources"})
-"""Told as a change of the fleet, which is ordered."""
+"""Sections whose changes are applied and reported as a fleet change."""
 
 
 def take_up(
     paths: RunPaths, file: Path, former: Settings | None, settings: Settings
 ) -> Iterator[str]:
-    """Have the run at ``paths`` go by ``file``, which says ``settings``; what becomes of each change, for people."""
+    """Copy ``file`` into the data directory, and yield messages on when each change takes effect.
+
+    ``former`` and ``settings`` are the parsed old and new settings.
+    """
     changed = _changed(former, settings)
     replace_file(paths.settings, toml_text(file))
     replace_file(paths.settings_place, f"{file.resolve()}\n")
@@ -43,7 +46,7 @@ def take_up(
 
 
 def is_awaited(paths: RunPaths, settings: Settings) -> bool:
-    """Whether a run that goes on would listen to something else, or ask it, by ``settings``."""
+    """Check whether ``settings`` changes any section that the running engine reloads."""
     return not _AT_ONCE.isdisjoint(_changed(settings_of(paths), settings))
 
 
@@ -54,7 +57,7 @@ def _changed(former: Settings | None, settings: Settings) -> set[str]:
 
 
 def _restart(paths: RunPaths, file: Path) -> str:
-    """The command that ends the engine and starts it again."""
+    """Return the command that restarts the engine."""
     if unit := restart(file):
         return unit
     pid = holder_of(paths.engine)

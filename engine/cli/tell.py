@@ -1,4 +1,4 @@
-"""``main.py tell``: who is told of what, a test of each way, and the teller's right to speak for people."""
+"""``main.py tell``: shows open notifications, tests channels and authorizes the notifier."""
 
 import argparse
 import asyncio
@@ -47,7 +47,6 @@ DAY_MS = 86_400_000
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     what = parser.add_mutually_exclusive_group()
     what.add_argument(
         "--test",
@@ -83,10 +82,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Do what is asked; 1 if a message was not taken.
+    """Run the selected action. Return 1 if a test notification was not delivered.
 
     Raises:
-        CommandError: nobody is named, or a file is wrong.
+        CommandError: No channel is configured, or a file is invalid.
     """
     try:
         if args.test is not None:
@@ -105,7 +104,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _settings(args: argparse.Namespace) -> Orders:
-    """``[tell]`` and ``[handover]`` of the file that is named, else of the run."""
+    """Return the ``[tell]`` and ``[handover]`` settings from ``--config``, or else from the instance."""
     files = [args.config] if args.config is not None else []
     if args.config is not None and not args.config.exists():
         raise CommandError(f"{args.config}: no such file", exit_code=2)
@@ -123,17 +122,17 @@ def _settings(args: argparse.Namespace) -> Orders:
 
 
 def _handover_in(file: Path) -> Handover:
-    """``[handover]`` of ``file``, or of the policy that it names."""
+    """Return the ``[handover]`` section of ``file``, or of the policy file that it refers to."""
     named = tables_in(file).get("policy")
     return read_ways(file.parent / named if named and isinstance(named, str) else file).handover
 
 
-# --- a test of each way -----------------------------------------------------------------------------
+# --- Channel tests --------------------------------------------------------------------------------
 
 
 async def _test(orders: Orders, only: str) -> int:
     tell = orders.tell or Tell()
-    # No end follows an alarm of [handover]: it is sent only to whoever asks for it.
+    # A [handover] alert is never resolved, so it is tested only on explicit request.
     handover = orders.handover if only == HANDOVER else Handover()
     system, good, tried = SystemClock(), True, False
     async with aiohttp.ClientSession() as session:
@@ -157,14 +156,14 @@ async def _test(orders: Orders, only: str) -> int:
     return int(not good)
 
 
-# --- what stands ------------------------------------------------------------------------------------
+# --- Open notifications ---------------------------------------------------------------------------
 
 
 def standing(paths: RunPaths) -> Iterator[str]:
-    """Every message that is open, and who has it.
+    """Yield one line for each open notification, with its channels and who acknowledged it.
 
     Raises:
-        Malformed: the journal cannot be read.
+        Malformed: The notifier's journal cannot be read.
     """
     if not paths.teller_journal.exists():
         yield "nobody is told of anything: the settings have no [tell] (docs/telling.md)"
@@ -192,14 +191,14 @@ def standing(paths: RunPaths) -> Iterator[str]:
             yield "nothing is open"
 
 
-# --- links of one's own -----------------------------------------------------------------------------
+# --- Personal links -------------------------------------------------------------------------------
 
 
 def personal_link(paths: RunPaths, person: str, until_ms: int) -> str:
-    """The address at which ``person`` sees all that is open, and can say that he looks after it.
+    """Return a URL at which ``person`` can see and acknowledge all open incidents.
 
     Raises:
-        Malformed: he has no name, or the run's messages have no pages.
+        Malformed: The name is empty, or ``public_url`` is not configured.
     """
     name = message_plain(person, MOST_PERSON)
     if not name:
@@ -216,11 +215,11 @@ def personal_link(paths: RunPaths, person: str, until_ms: int) -> str:
     return link
 
 
-# --- speaking for people ----------------------------------------------------------------------------
+# --- Authorizing the notifier ---------------------------------------------------------------------
 
 
 async def _appoint(paths: RunPaths) -> None:
-    """Order the teller's key in."""
+    """Register the notifier's key, so that it can record acknowledgements and notes in the log."""
     genesis = genesis_file.read(paths.genesis)
     now = read_charters(paths.charters, genesis, Ed25519Verifier())[-1]
     if not (paths.teller / "key").exists():

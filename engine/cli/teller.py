@@ -1,4 +1,4 @@
-"""``main.py teller``: the process that tells people, and alone holds the tokens for it."""
+"""``main.py teller``: runs the notifier, the only process that holds the notification tokens."""
 
 import argparse
 
@@ -10,12 +10,11 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     add_run_dir(parser)
     add_private_dir(parser, "the engine")
 
 
 def run(args: argparse.Namespace) -> int:
-    """Be the teller until it is asked to stop, or another engine has one of its own."""
+    """Run the notifier until it is asked to stop or a new engine starts its own notifier."""
     paths = RunPaths(args.run_dir, args.private_dir)
     return run_part(run_teller(paths), outlast=lambda: until_replaced(paths))

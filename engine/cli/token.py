@@ -1,7 +1,7 @@
-"""``main.py token``: tokens for others, that allow less than the owner's, and end.
+"""``main.py token``: manages expiring access tokens with fewer permissions than the owner's.
 
-A token is written to a file that only its owner may read, and shown nowhere: not in an argument, where
-every user of the machine sees it, and not in an address, where logs keep it.
+A token is only ever written to a file that its owner alone can read. It never appears in a command
+line, which all local users can see, or in a URL, which may be logged.
 """
 
 import argparse
@@ -23,7 +23,6 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
     )
@@ -58,7 +57,7 @@ def _hours(text: str) -> float:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Issue, list or revoke."""
+    """Issue, list or revoke tokens."""
     try:
         paths = Place(root=args.run_dir).paths()
     except NotFound as error:

@@ -1,17 +1,17 @@
-"""What commands say while they move many bytes."""
+"""Progress output for commands that copy a lot of data."""
 
 import sys
 import time
 from types import TracebackType
 
 LINE_EVERY_S = 0.2
-"""Between two words on a terminal."""
+"""Time between progress updates on a terminal."""
 PLAIN_EVERY_S = 10.0
-"""The same in a log."""
+"""Time between progress updates when standard error is not a terminal."""
 
 
 class Progress:
-    """One line on standard error: rewritten on a terminal, said now and then elsewhere."""
+    """A progress line on standard error, rewritten in place on a terminal and otherwise printed periodically."""
 
     def __init__(self, word: str) -> None:
         self._word = word
@@ -22,7 +22,7 @@ class Progress:
         return self
 
     def __call__(self, done: int, total: int) -> None:
-        """Take note that so much of it is done."""
+        """Report that ``done`` of ``total`` bytes have been copied."""
         now_s = time.monotonic()
         if now_s - self._told_s < (LINE_EVERY_S if self._live else PLAIN_EVERY_S) or not done:
             return

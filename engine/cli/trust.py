@@ -1,4 +1,4 @@
-"""``main.py trust``: how much the swarm may do alone, service by service and repair by repair."""
+"""``main.py trust``: shows or sets the automation mode for each service and kind of fix."""
 
 import argparse
 from collections.abc import Iterator
@@ -28,7 +28,6 @@ REPAIRS = tuple(rule.action for rule in NEWEST.rules if rule.proposable)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument("service", nargs="?", help="which service (without: show all)")
     parser.add_argument(
         "mode", nargs="?", type=Policy, choices=list(Policy), help="what the swarm may do there"
@@ -43,10 +42,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Show or change how much the swarm may do alone at each service.
+    """Show the automation modes, or change the mode of one service.
 
     Raises:
-        CommandError: there is no such service, the engine does not answer, or the order does not count.
+        CommandError: There is no such service, the engine does not respond, or the change is rejected.
     """
     if args.service is not None and args.mode is None:
         raise CommandError("how far? name a mode: observe, ask or auto", exit_code=2)
@@ -57,10 +56,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def trusting(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manifest:
-    """``fleet`` with ``mode`` as the most that the swarm may do alone there.
+    """Return ``fleet`` with ``mode`` as the most permissive mode for ``repair`` on ``service``.
 
     Raises:
-        CommandError: there is no such service.
+        CommandError: There is no such service.
     """
     if fleet.spec(service) is None:
         known = ", ".join(spec.name for spec in fleet.service)
@@ -77,7 +76,7 @@ def trusting(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manife
 
 
 def standing_in_words(fleet: Manifest, results: Results, policy: str) -> Iterator[str]:
-    """What the swarm may do at each service, and how its repairs have done there."""
+    """Yield lines with each service's automation mode and the results of past fixes."""
     yield from in_words(fleet)
     yield f"the policy says: {policy}"
     for key, found in sorted(results.items()):
@@ -87,10 +86,10 @@ def standing_in_words(fleet: Manifest, results: Results, policy: str) -> Iterato
 
 
 def require_held(fleet: Manifest, results: Results, service: str, repair: str) -> None:
-    """Refuse to do without a question what has not held yet, where trust is earned.
+    """Reject ``auto`` for a fix that has not yet worked on this service, if the fleet requires that.
 
     Raises:
-        CommandError: says what is missing, and how to go on.
+        CommandError: The fix lacks a track record. The message explains how to proceed.
     """
     why = missing(results, service, repair) if fleet.earns_trust else ""
     if why:

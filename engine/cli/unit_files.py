@@ -1,7 +1,7 @@
-"""What systemd is told, so that it keeps an engine running (pure, but for looking at folders).
+"""Generates systemd unit files for the engine. The only I/O is checking directory permissions.
 
-Installed by root there are two units: engine and agents belong to a user of their own who may change
-nothing, and the actuator alone has the rights for repairs.
+An installation by root has two units. The engine and agents run as an unprivileged user, and only
+the actuator has the permissions to apply fixes.
 """
 
 import stat
@@ -13,34 +13,35 @@ import msgspec
 __all__ = ["USER", "Seen", "actuator_text", "engine_text", "seen_of", "unit_text"]
 
 USER = "incident-commander"
-"""Who watches where root has installed it."""
+"""The system user that runs the engine and the agents in an installation by root."""
 GROUPS = ("systemd-journal", "adm")
-"""May read logs, and nothing else."""
+"""Groups that give read access to logs and nothing else."""
 
 
 class Seen(msgspec.Struct, frozen=True):
-    """What has to be shown of folders that ``USER`` cannot enter, such as root's own."""
+    """The mounts that give ``USER`` access to paths below directories it cannot enter, such as /root."""
 
     closed: tuple[str, ...] = ()
-    """Stand empty before him, but for these:"""
+    """Directories that are replaced by an empty tmpfs. ``read`` and ``write`` are mounted into them."""
     read: tuple[str, ...] = ()
     write: tuple[str, ...] = ()
 
     @property
     def lines(self) -> Iterable[str]:
-        """For a unit's file."""
+        """The mount directives for the unit file."""
         yield from (f"TemporaryFileSystem={quoted(it)}:ro" for it in self.closed)
         yield from (f"BindReadOnlyPaths={quoted(f'-{it}')}" for it in self.read)
         yield from (f"BindPaths={quoted(it)}" for it in self.write)
 
 
 def seen_of(read: Iterable[Path], write: Iterable[Path]) -> Seen:
-    """What to show so that ``read`` can be read and ``write`` written to by somebody else."""
+    """Return the mounts that let another user read the paths in ``read`` and write those in ``write``."""
     closed: set[Path] = set()
     shown: tuple[set[Path], set[Path]] = set(), set()
     for wanted, found in zip((read, write), shown, strict=True):
         for path in wanted:
-            # From the top: what lies in a closed folder cannot be seen, however open it is itself.
+            # Find the topmost inaccessible parent. It hides everything below it, whatever their
+            # modes.
             if (first := next(filter(_is_closed, reversed(path.parents)), None)) is not None:
                 closed.add(first)
                 found.add(path)
@@ -55,14 +56,15 @@ def _is_closed(folder: Path) -> bool:
 
 
 def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
-    """A unit that runs ``argv``; for ``user``, where it is one of the whole machine.
+    """Return a unit that runs ``argv``: a system unit for ``user``, or a user unit if that is empty.
 
-    Stopping it ends the engine alone: services that it has restarted live in its control group.
+    Stopping the unit kills only the main process, because services that it restarted are in the
+    same control group.
     """
     owner = (f"User={user}",) if user else ()
     return _text(
         "watches services, and mends what it may",
-        # A user's own systemd does not know of the network.
+        # A user's systemd instance has no network targets.
         ("After=network-online.target", "Wants=network-online.target") if user else (),
         (f"ExecStart={_line(argv)}", *_environment(places), *owner, "KillMode=process"),
         f"{'multi-user' if user else 'default'}.target",
@@ -76,7 +78,7 @@ def engine_text(
     seen: Seen,
     places: Mapping[str, str],
 ) -> str:
-    """A unit whose engine and agents may read and change nothing that others do not let them."""
+    """Return the unit that runs the engine and the agents as an unprivileged user."""
     needs = f"network-online.target {actuator}"
     return _text(
         "watches services",
@@ -96,9 +98,9 @@ def engine_text(
 def actuator_text(
     prepare: Sequence[str], argv: Sequence[str], engine: str, places: Mapping[str, str]
 ) -> str:
-    """A unit that carries out what agents have certified; it stops and starts with ``engine``.
+    """Return the actuator's unit, which starts and stops together with the unit ``engine``.
 
-    As root it also gets the run ready for both: the settings may be for his eyes only.
+    It also prepares the data directory for both units, because the settings may be readable only by root.
     """
     return _text(
         "mends what a quorum certifies",
@@ -130,6 +132,6 @@ def _line(argv: Sequence[str]) -> str:
 
 
 def quoted(word: str) -> str:
-    """``word`` as systemd reads it: with its specifiers and variables switched off."""
+    """Quote ``word`` for a unit file, escaping systemd's specifiers and variables."""
     escaped = word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%").replace("$", "$$")
     return f'"{escaped}"' if set(escaped) & set(" \t;'\"\\") else escaped

@@ -1,4 +1,4 @@
-"""Where systemd has the unit of a settings file."""
+"""Paths of the systemd unit that belongs to a settings file."""
 
 import os
 from pathlib import Path
@@ -11,19 +11,19 @@ SYSTEM = Path("/etc/systemd/system")
 
 
 def unit_of(config: Path, folder: Path) -> Path:
-    """The file in ``folder`` by which systemd keeps the engine of ``config``."""
+    """Return the path, in ``folder``, of the unit that runs the engine for ``config``."""
     stem = "".join(it if it.isalnum() or it in "-_." else "-" for it in config.stem)
     return folder / f"{'' if stem.startswith(PACKAGE) else f'{PACKAGE}-'}{stem}.service"
 
 
 def folder_of_user() -> Path:
-    """Where a user's own units are."""
+    """Return the directory of the current user's systemd units."""
     configured = os.environ.get("XDG_CONFIG_HOME")
     return (Path(configured) if configured else Path.home() / ".config") / "systemd" / "user"
 
 
 def restart(config: Path) -> str:
-    """The command that starts the engine of ``config`` anew; empty where systemd does not keep it."""
+    """Return the command that restarts the engine for ``config``, or "" if it has no systemd unit."""
     if unit_of(config, SYSTEM).exists():
         return f"sudo systemctl restart {unit_of(config, SYSTEM).name}"
     unit = unit_of(config, folder_of_user())

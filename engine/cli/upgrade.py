@@ -1,7 +1,7 @@
-"""``main.py upgrade``: bring a run to the newest format, by an ordered change.
+"""``main.py upgrade``: upgrades an instance to the newest ledger format.
 
-A new release goes on with what an older one founded, by that one's rules, so it can be tried before
-anything is decided. Until the upgrade counts, the older release can still run the same folder.
+A new release continues an existing ledger under its existing rules, so the release can be tried
+first. Until the upgrade takes effect, the older release can still run on the same data directory.
 """
 
 import argparse
@@ -28,11 +28,10 @@ __all__ = ["add_arguments", "run"]
 
 WITHIN_S = 90.0
 KNOWN_WITHIN_S = 20.0
-"""Agents say every few seconds which formats they know."""
+"""Time to wait for version reports. Agents report their supported formats every few seconds."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "folder", nargs="?", type=Path, metavar="RUN", help="the run (default: the newest live one)"
     )
@@ -56,10 +55,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Have the newest format ordered in, and wait until it counts.
+    """Submit the upgrade to the newest format, and wait until it takes effect.
 
     Raises:
-        CommandError: the engine does not answer, or the council does not count it.
+        CommandError: The engine does not respond, or the state machine rejects the upgrade.
     """
     paths = run_named(args.folder)
     run_errand(lambda: _upgrade(paths, back=args.back, force=args.force, within_s=args.within))
@@ -71,7 +70,7 @@ async def _upgrade(paths: RunPaths, *, back: bool, force: bool, within_s: float)
     if not back:
         await _run_this_release(asking, within_s)
     before = await standing_of(asking)
-    # An engine of an older release does not say which repairs are in force.
+    # An engine of an older release does not report its action catalogue.
     named = [before.catalogue] if before.catalogue else []
     now = [ordered_catalogue(it) for it in named] or [
         it for it in RELEASED if it.fold == before.fold
@@ -103,7 +102,7 @@ async def _upgrade(paths: RunPaths, *, back: bool, force: bool, within_s: float)
 
 
 async def _run_this_release(asking: Asking, within_s: float) -> None:
-    """Have engine and agents run the release of this command; open incidents go on where they are."""
+    """Restart the engine and agents with this command's release. Open incidents continue afterwards."""
     release = release_on_disk()
     try:
         answer = await asking.ask(ReleaseWanted(*asking.wished(), release))
@@ -129,7 +128,7 @@ async def _run_this_release(asking: Asking, within_s: float) -> None:
 
 
 async def _until_all_know(asking: Asking, within_s: float) -> None:
-    """Wait until every agent says that it knows the newest format: none may be left behind."""
+    """Wait until every agent reports that it supports the newest format."""
     deadline = time.monotonic() + min(within_s, KNOWN_WITHIN_S)
     while older := (await standing_of(asking)).older:
         if time.monotonic() >= deadline:

@@ -1,7 +1,7 @@
-"""``main.py verify``: checks a ledger, a certificate or an evidence offline.
+"""``main.py verify``: verifies a ledger, a certificate or evidence of a Byzantine agent offline.
 
-Nothing is trusted but the public keys in the geneses that are given, or that were pinned on this
-machine when their clusters were founded.
+It trusts only the public keys in the given genesis files, or those pinned on this machine when a
+cluster was bootstrapped.
 """
 
 import argparse
@@ -32,15 +32,14 @@ __all__ = ["add_arguments", "export", "run", "verify"]
 
 
 DYNAMODB = "dynamodb:"
-"""Begins what names a table instead of a file; policy.toml and fleet.toml then lie right here."""
+"""Prefix of a path that names a DynamoDB table. policy.toml and fleet.toml are then read from the working directory."""
 
 
 class Failed(Exception):
-    """Something does not hold; the message is the finding."""
+    """A verification check failed. The message describes the failure."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
     parser.add_argument(
         "--trust",
         type=Path,
@@ -67,11 +66,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Check one file and say what was found, a line a finding."""
+    """Verify one file and print one line per check."""
     _require_readable(args.path)
     try:
         for line in verify(args.path, args.trust, unsealed=args.unsealed):
-            # The file may be anybody's, and so are the names in it.
+            # The file is untrusted, and so are the names in it.
             print(f"ok    {plain(line)}")
         if args.export is not None:
             print(f"ok    {export(args.path, args.export)}")
@@ -82,7 +81,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _require_readable(path: Path) -> None:
-    """Raise ``CommandError`` if the file cannot be opened: that says nothing about its content."""
+    """Raise ``CommandError`` if the file cannot be opened, which is not a verification failure."""
     if str(path).startswith(DYNAMODB):
         return
     try:
@@ -97,11 +96,11 @@ def _require_readable(path: Path) -> None:
 
 
 def verify(path: Path, trust: Path | None, *, unsealed: bool = False) -> Iterator[str]:
-    """What holds of the file at ``path``, finding by finding.
+    """Verify the file at ``path`` and yield a description of each check that passes.
 
     Raises:
-        Failed: something does not hold, and so the rest proves nothing.
-        Malformed: a file that is needed cannot be read.
+        Failed: A check failed, so the remaining checks would prove nothing.
+        Malformed: A required file cannot be read.
     """
     found = _read(path)
     match found:
@@ -114,11 +113,11 @@ def verify(path: Path, trust: Path | None, *, unsealed: bool = False) -> Iterato
 
 
 def export(ledger: Path, target: Path) -> str:
-    """Write ``ledger`` in its canonical form; says where.
+    """Write ``ledger`` to ``target`` in canonical form, and return a confirmation message.
 
     Raises:
-        Failed: the file holds no ledger.
-        Malformed: it cannot be read.
+        Failed: The file is not a ledger.
+        Malformed: The file cannot be read.
     """
     found = _read(ledger)
     if not isinstance(found, Written):
@@ -128,15 +127,15 @@ def export(ledger: Path, target: Path) -> str:
 
 
 def _read(path: Path) -> Written | Certificate | Evidence:
-    """What ``path`` holds: a file, or the copy of a ledger in a DynamoDB table.
+    """Read the ledger, certificate or evidence at ``path``, which is a file or a DynamoDB table.
 
     Raises:
-        Failed: the table cannot be read, or holds several ledgers.
-        Malformed: it is nothing that can be verified.
+        Failed: The table cannot be read, or holds several ledgers.
+        Malformed: The file is not of a kind that can be verified.
     """
     if not str(path).startswith(DYNAMODB):
         return open_any(path)
-    # boto3 takes half a second to import: only for those who need it.
+    # boto3 takes half a second to import.
     from engine.aws.clients import AWS_ERRORS, client, code_of
     from engine.ledger.dynamodb import clusters_in, read_mirror
 
@@ -152,11 +151,11 @@ def _read(path: Path) -> Written | Certificate | Evidence:
         raise Failed(f"{table}: {code_of(error)}: {error}") from None
 
 
-# --- whom to trust --------------------------------------------------------------------------------
+# --- Trusted keys ---------------------------------------------------------------------------------
 
 
 def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
-    """The geneses to trust, and where they come from in words."""
+    """Return the trusted geneses and a description of where they come from."""
     if trust is not None:
         return read_keys(trust), f"in {trust}"
     folder = trust_folder()
@@ -167,7 +166,7 @@ def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
 
 
 def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
-    """The trusted genesis whose digest is the cluster's id: it then holds for every byte of it."""
+    """Return the trusted genesis for ``cluster``. The cluster ID is the digest of the whole genesis."""
     geneses, source = _trusted(trust)
     for genesis in geneses:
         if genesis.cluster == cluster:
@@ -182,10 +181,10 @@ def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
 
 
 def _constitutions(genesis: Genesis, path: Path) -> Sequence[Genesis]:
-    """The genesis and what the charters beside ``path`` prove to follow from it, epoch by epoch."""
+    """Return the genesis and each later epoch configuration that the files next to ``path`` prove."""
     for folder in (path.absolute().parent, path.absolute().parent.parent):
         charters = folder / CHARTERS
-        # Those of another cluster say nothing of this one, which is trusted as well.
+        # Skip the epoch configurations of another cluster, even a trusted one.
         if any(began.charter.cluster == genesis.cluster for began in read_beginnings(charters)):
             return read_charters(charters, genesis, Ed25519Verifier())
     return [genesis]
@@ -198,14 +197,14 @@ def _epoch_in_words(charter: Genesis, before: Genesis, founding: Rules) -> str:
     )
 
 
-# --- a ledger -------------------------------------------------------------------------------------
+# --- Ledgers --------------------------------------------------------------------------------------
 
 
 def _seal_of(ledger: Written, *, unsealed: bool) -> Seal | None:
-    """The seal of the ledger's end; an older one says nothing of it.
+    """Return the seal that covers the ledger's last entry, or None if there is none.
 
     Raises:
-        Failed: the seal is older, and ``unsealed`` does not let that pass.
+        Failed: The seal covers only earlier entries, and ``unsealed`` is not set.
     """
     seal = ledger.seal
     if seal is None or seal.sequence_number >= ledger.count:
@@ -228,7 +227,7 @@ def _verify_ledger(
     try:
         founding = _constitution(path, genesis)
     except (Failed, Malformed) as error:
-        founding = error  # Said once it is known that the ledger itself holds.
+        founding = error  # Raised later, after the ledger itself is verified.
     try:
         checked = Verification(genesis, genesis.author_keys(), verifier)
         auditor = None
@@ -270,7 +269,7 @@ def _verify_ledger(
 
 
 def _constitution(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
-    """The policy and the manifest that lie beside a ledger, or above it in a run's folder."""
+    """Read the policy and the manifest from the ledger's directory or its parent."""
     for folder in (ledger.absolute().parent, ledger.absolute().parent.parent):
         policy, manifest = folder / "policy.toml", folder / "fleet.toml"
         if policy.is_file() and manifest.is_file():
@@ -281,7 +280,7 @@ def _constitution(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
     )
 
 
-# --- a certificate, an evidence -------------------------------------------------------------------
+# --- Certificates and evidence --------------------------------------------------------------------
 
 
 def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None) -> Iterator[str]:
@@ -301,7 +300,7 @@ def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None
 
 
 def _verify_evidence(evidence: Evidence, path: Path, trust: Path | None) -> Iterator[str]:
-    """An evidence names no cluster beside its messages: any trusted one may be theirs."""
+    """Verify evidence against each trusted cluster in turn, since evidence has no cluster field."""
     geneses, source = _trusted(trust)
     for genesis in geneses:
         constitutions = _constitutions(genesis, path)

@@ -1,4 +1,4 @@
-"""Where people and machines from elsewhere reach an engine; opens its port where that is asked for."""
+"""Finds the address at which remote operators and nodes reach an engine, and opens it on request."""
 
 import asyncio
 import time
@@ -24,13 +24,14 @@ ANYWHERE = ("0.0.0.0", "::")  # noqa: S104 -- recognised, not listened at
 async def way_in(
     where: RunPaths | Afar, listen: str | None, at: str | None, name: str, command: str
 ) -> tuple[str, bytes]:
-    """The address at which ``name`` reaches the engine, and the fingerprint of its certificate.
+    """Return the address at which ``name`` reaches the engine, and the certificate's fingerprint.
 
     Raises:
-        CommandError: nobody is let in; says with which option the ``command`` has that changed.
+        CommandError: The engine accepts no remote connections. The message names the option of
+            ``command`` that enables them.
     """
     if at is not None and at.startswith("ws://"):
-        return address_of(at), b""  # By a tunnel, which ends on his own machine.
+        return address_of(at), b""  # A tunnel that ends on the client's own machine.
     if isinstance(where, Afar):
         if listen is not None:
             raise CommandError("--listen works on the engine's own machine only", exit_code=2)
@@ -59,7 +60,7 @@ async def way_in(
 
 
 async def _opened(paths: RunPaths, wanted: str) -> Outside:
-    """Have the engine let others in at the address ``wanted``."""
+    """Make the engine accept remote connections at the address ``wanted``."""
     if (now := outside_of(paths)).url and not now.asked:
         raise CommandError(
             f"the engine was started with --listen and lets others in at {now.url}; leave --listen out"

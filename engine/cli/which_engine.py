@@ -1,4 +1,4 @@
-"""Which engine a command is for: a run of this machine, or one elsewhere that has accepted its user's key."""
+"""Selects a command's engine: a local instance, or a remote engine that accepts the user's key."""
 
 import argparse
 import asyncio
@@ -21,11 +21,11 @@ from engine.stream.wire import READING, Command
 __all__ = ["add_connect", "add_which_engine", "engine_named", "printed_there", "read_there"]
 
 READ_WITHIN_S = 110.0
-"""A little longer than the engine takes at most."""
+"""Timeout for a remote read-only command. It is slightly longer than the engine's own limit."""
 
 
 def add_which_engine(parser: argparse.ArgumentParser) -> None:
-    """Declare ``--run-dir`` and ``--connect`` of a command that also works from another machine."""
+    """Add ``--run-dir`` and ``--connect``, for a command that also works remotely."""
     which = parser.add_mutually_exclusive_group()
     which.add_argument(
         "--run-dir",
@@ -37,7 +37,7 @@ def add_which_engine(parser: argparse.ArgumentParser) -> None:
 
 
 def add_connect(parser: argparse._ActionsContainer) -> None:
-    """Declare ``--connect``."""
+    """Add the ``--connect`` option."""
     parser.add_argument(
         "--connect",
         default="",
@@ -48,10 +48,10 @@ def add_connect(parser: argparse._ActionsContainer) -> None:
 
 
 def read_there(args: argparse.Namespace) -> int | None:
-    """Have an engine elsewhere run the command of ``args``, which only reads; None where a run here is meant.
+    """Run a read-only command on a remote engine and return the exit code, or None if it is local.
 
     Raises:
-        CommandError: it does not answer, or the command works on its own machine only.
+        CommandError: The engine does not respond, or the command cannot run remotely.
     """
     is_here = args.run_dir is not None or getattr(args, "ledger", None) is not None
     afar = _afar(args.connect, is_here=is_here)
@@ -65,10 +65,10 @@ def read_there(args: argparse.Namespace) -> int | None:
 
 
 def printed_there(afar: Afar, words: Sequence[str], columns: int = 0) -> str:
-    """What the command ``words`` prints on the engine's machine.
+    """Run the command ``words`` on the remote engine's host and return its output.
 
     Raises:
-        CommandError: see ``read_there``.
+        CommandError: The engine does not respond, or the command cannot run remotely.
     """
     if why := objection_to(words):
         raise CommandError(why, exit_code=2)
@@ -87,15 +87,15 @@ def printed_there(afar: Afar, words: Sequence[str], columns: int = 0) -> str:
 
 
 def engine_named(args: argparse.Namespace) -> RunPaths | Afar:
-    """The run that is meant on this machine, or the engine elsewhere.
+    """Return the local instance or the remote engine that the arguments select.
 
     Raises:
-        CommandError: there is none, or its key cannot be used.
+        CommandError: There is no such engine, or the key for it cannot be used.
     """
     afar = _afar(args.connect, is_here=args.run_dir is not None)
     if afar is not None:
         return afar
-    from engine.cli.part import run_named  # What only engines can load.
+    from engine.cli.part import run_named  # Importable only where an engine can run.
 
     try:
         return run_named(args.run_dir)

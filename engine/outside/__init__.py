@@ -1,1 +1,1 @@
-"""Who watches from another network: is the site there for its users, and is its swarm alive?"""
+"""The external monitor, which checks from another network that the site and its swarm are up."""

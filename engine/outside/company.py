@@ -1,7 +1,8 @@
-"""Others elsewhere, who say whether this machine is cut off itself (a shell).
+"""Connectivity check: finds out whether the external monitor itself has lost its network.
 
-They are what people named: by ``--also``, and the services by which they want to be told. Whoever reaches none of
-these could tell nobody anyway. Each is asked for its front page, without a token.
+The targets are the ``--also`` addresses and the configured notification services. A monitor that
+reaches none of them could not notify anybody anyway. Each target gets a request for its root path,
+without a token.
 """
 
 import asyncio
@@ -18,11 +19,11 @@ from engine.teller.ways.pagerduty import EVENTS
 __all__ = ["has_company", "others_of"]
 
 MOST = 3
-"""That are asked: one answer is enough."""
+"""Maximum number of targets to check. One response is enough."""
 
 
 def others_of(watched: Watched) -> tuple[str, ...]:
-    """Whom to ask, those first that were named for it."""
+    """Return the addresses for the connectivity check, with the ``--also`` addresses first."""
     tell, handover = watched.ways.tell or Tell(), watched.ways.handover
     at = tell.addresses
     by = {step.by for step in tell.steps}
@@ -46,13 +47,13 @@ def _host(url: str) -> str | None:
 
 def _front(url: str) -> str:
     parts = urlsplit(url)
-    # No path: it may be a secret, or do something.
+    # Drop the path, which may be secret or trigger an action.
     port = f":{parts.port}" if parts.port else ""
     return url if url.startswith(TCP) else f"{parts.scheme}://{parts.hostname}{port}/"
 
 
 async def has_company(session: aiohttp.ClientSession, others: tuple[str, ...]) -> bool:
-    """Whether any of ``others`` answers, whatever it says; the session says how long that may take."""
+    """Check whether any of ``others`` responds, with any status. The session sets the timeout."""
     return any(await asyncio.gather(*(_answers(session, url) for url in others)))
 
 

@@ -1,8 +1,8 @@
-"""From what a watcher sees from outside to what people have to know (pure).
+"""Decides from the external monitor's observations whether there is an outage. No I/O.
 
-One rule says whether it may be cut off itself: what the site does not answer counts only if something else beyond
-this machine has answered since it was asked: the swarm, or one of the other addresses. Where nothing has, nobody knows,
-and all waiting begins anew.
+The monitor may have lost its own network. A failed probe therefore counts only if something else
+(the swarm or a connectivity target) has responded since the probe was sent. Otherwise the state is
+unknown, and all timers restart.
 """
 
 import msgspec
@@ -13,62 +13,66 @@ from engine.vocabulary import Probed
 __all__ = ["Answer", "Judge"]
 
 HOLD_MS = 30_000
-"""What has been so for so long is believed: a deployment and a restart are shorter, and the swarm has spoken by then."""
+"""Time that a state must last to be accepted. Deployments and restarts are shorter, and the swarm reports sooner."""
 ALONE_MS = 60_000
-"""So long the swarm may say nothing while the site is there."""
+"""Time that the swarm may be silent while the site is up, before that counts as an outage."""
 HEARD_MS = 15_000
-"""Who has been heard within this time is there."""
+"""A peer that was in contact within this time counts as reachable."""
 STOOD_STILL_MS = 5_000
-"""Between two looks at the clock: whoever slept through more of it has seen nothing meanwhile."""
+"""A longer gap between two steps means that the monitor was suspended and observed nothing."""
 SAY_EVERY_MS = 3_600_000
-"""What stays as it is is said again after so long: the log keeps each word for ever."""
+"""Interval for repeating an unchanged state. It is long because the log keeps every report forever."""
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What came of asking the site, once more where it was not good at first; times of a clock that nobody sets."""
+    """The result of probing the site, with one retry after a failure. Times are monotonic."""
 
     is_good: bool
     began_ms: int
-    """When it was asked for this answer first."""
+    """When the first attempt was sent."""
     asked_ms: int
-    """When it was asked last."""
+    """When the last attempt was sent."""
     at_ms: int
-    """When that was answered, or given up."""
+    """When the last attempt got a response or timed out."""
     is_heard: bool = True
-    """Whether anybody answered at all, and be it with an error."""
+    """Whether there was any response, including an error response."""
     why: str = ""
-    """What speaks against it."""
+    """The reason for the failure."""
 
 
 class Judge:
-    """Is told what was seen, and knows what is believed."""
+    """Tracks probe results and swarm contacts, and derives the state of the current outage."""
 
     def __init__(self, subject: str, memory: Memory, now_ms: int, *, knows_site: bool) -> None:
-        """Go on with ``memory``. Who ``knows_site`` has had a good answer once: only then can it get worse."""
+        """Resume from ``memory``.
+
+        ``knows_site`` means that the site has responded correctly at least once. Only then can it
+        count as down.
+        """
         self.memory = memory
         self.knows_site = knows_site
         self._subject = subject
         self._blind_ms = self._looked_ms = now_ms
-        """Up to the first of them nobody knows what was."""
+        """The state before ``_blind_ms`` is unknown. ``_looked_ms`` is the time of the last step."""
         self._answer: Answer | None = None
         self._answers_since_ms, self._alike = now_ms, 0
-        """Since when they are as good or bad as the newest, and how many."""
+        """Start time and length of the current run of equal (good or bad) probe results."""
         self._is_up: bool | None = None
-        """What is believed of the site; None for nothing yet."""
+        """Whether the site counts as up. None until that is known."""
         self._company_ms: int | None = None
-        """When anything beyond this machine was heard last."""
+        """When any remote host last responded."""
         self._heard_since_ms: int | None = None
-        """Since when the swarm has been heard again and again."""
+        """Since when the swarm has been in contact without interruption."""
         self._telling_ms: int | None = None
-        """When it was telling people last."""
+        """When the swarm was last known to be sending notifications itself."""
         self._is_unsure = False
-        """Whether nobody knows if it does."""
+        """True if it is unknown whether the swarm is sending notifications."""
         self._said_ms: int | None = None
 
-    # --- what was seen ------------------------------------------------------------------------------
+    # --- Observations -----------------------------------------------------------------------------
 
     def answered(self, answer: Answer) -> None:
-        """Take what the site answered."""
+        """Record a probe result."""
         if self._answer is not None and not (
             self._sees or _is_recent(answer.at_ms, self._company_ms)
         ):
@@ -83,17 +87,17 @@ class Judge:
             self._meet(answer.at_ms)
 
     def is_in_doubt(self, now_ms: int, heard_ms: int | None) -> bool:
-        """Whether others have to be asked, once for each answer: perhaps it is this machine that is cut off."""
+        """Check whether a connectivity check is needed. At most one is needed per probe result."""
         answer, outage = self._answer, self.memory.outage
         if answer is None or self._sees or answer.at_ms < self._blind_ms:
             return False
         if _is_recent(now_ms, heard_ms):
-            return False  # It will be heard again in a moment, which says as much.
+            return False  # The swarm's next message will prove connectivity just as well.
         is_all_told = outage is not None and outage.swarm and (outage.site or not self.knows_site)
         return not is_all_told
 
     def asked_others(self, now_ms: int, *, has_answer: bool) -> None:
-        """Take whether any of the other addresses has answered."""
+        """Record the result of a connectivity check."""
         if has_answer:
             self._meet(now_ms)
         else:
@@ -107,24 +111,26 @@ class Judge:
 
     @property
     def _sees(self) -> bool:
-        """Whether the newest answer says anything about the site, and not about this machine."""
+        """Whether the newest probe result reflects the site's state rather than this machine's network."""
         answer, company_ms = self._answer, self._company_ms
         if answer is None or company_ms is None:
             return False
         return company_ms >= answer.asked_ms and answer.at_ms >= self._blind_ms
 
-    # --- what is believed ---------------------------------------------------------------------------
+    # --- Decisions --------------------------------------------------------------------------------
 
     def step(
         self, now_ms: int, unix_ms: int, heard_ms: int | None, *, is_telling: bool | None
     ) -> Probed | None:
-        """Judge anew, several times a minute; returns what is to be said in the log.
+        """Update the outage state, and return a report for the log if one is due.
+
+        It is called several times a minute.
 
         Args:
-            now_ms: a clock that never goes back.
-            unix_ms: the time of day.
-            heard_ms: when the swarm was heard last, by the first clock.
-            is_telling: whether it was telling people then; None where nobody knows.
+            now_ms: Monotonic time.
+            unix_ms: Wall-clock time.
+            heard_ms: Monotonic time of the last contact with the swarm.
+            is_telling: Whether the swarm was sending notifications at that time, or None if unknown.
         """
         if now_ms - self._looked_ms > STOOD_STILL_MS:
             self._know_nothing(now_ms)
@@ -148,19 +154,19 @@ class Judge:
             self._telling_ms = now_ms
 
     def _steady(self, now_ms: int) -> bool | None:
-        """Whether the site has been there, or away, for long enough; None while nobody knows."""
+        """Return True or False if the site has been up or down for long enough, otherwise None."""
         answer = self._answer
         if answer is None or not self._sees or not self.knows_site:
             return None
         since_ms = max(self._answers_since_ms, self._blind_ms)
-        # Two answers at least: one may be the last of its kind.
+        # Require two results, since a single one may be out of date.
         is_steady = now_ms - since_ms >= HOLD_MS and self._alike > 1
         return answer.is_good if is_steady else None
 
     def _judge(self, now_ms: int, to_unix_ms: int, heard_ms: int | None, *, is_down: bool) -> None:
-        """Begin an outage, go on with it, or end it."""
+        """Start, update or end the outage."""
         silent_since_ms = max(heard_ms or 0, self._blind_ms)
-        # Up to when something else was heard: only so long it is known that the swarm was not.
+        # The swarm counts as silent only up to the last time that connectivity was confirmed.
         silent_ms = (self._company_ms or 0) - silent_since_ms
         is_gone = self._sees and silent_ms >= (HOLD_MS if is_down else ALONE_MS)
         is_heard, told_ms = _is_recent(now_ms, heard_ms), self._telling_ms
@@ -180,7 +186,7 @@ class Judge:
         now = now.with_state(
             site=is_missed or (now.site and not self._is_up),
             swarm=is_gone or (now.swarm and not has_swarm),
-            # While it is not heard, nobody knows better than before.
+            # While the swarm is silent, keep the previous value.
             is_told=self._known(is_told) if is_heard else now.is_told and not is_gone,
             why=self._answer.why if self._answer is not None else "",
         )
@@ -195,13 +201,13 @@ class Judge:
         return None if self._is_unsure and not is_told else is_told
 
     def _word(self, now_ms: int, unix_ms: int) -> Probed | None:
-        """What is believed of the site, when it is new and now and then."""
+        """Return a report of the site's state if it has changed or is due to be repeated."""
         if self._is_up is None:
             return None
         if self._said_ms is not None and now_ms - self._said_ms < SAY_EVERY_MS:
             return None
         self._said_ms = now_ms
-        # The clock on the wall keeps numbers rising, whatever is lost of the watcher's files.
+        # Wall-clock time keeps the counter increasing even if the monitor's files are lost.
         self.memory.counter = max(self.memory.counter + 1, unix_ms)
         held_ms = now_ms - self._answers_since_ms
         return Probed(self._subject, self.memory.counter, self._is_up, held_ms)

@@ -1,4 +1,4 @@
-"""One outage, as a watcher outside believes and remembers it (values)."""
+"""Data types for the external monitor's persistent outage state."""
 
 import msgspec
 
@@ -6,31 +6,31 @@ __all__ = ["Memory", "Outage"]
 
 
 class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What is to be told, from its first sign until all of it is seen to be well."""
+    """One outage, from its first symptom until both the site and the swarm have recovered."""
 
     number: int
     since_ms: int
-    """Unix milliseconds, as is ``ended_ms``."""
+    """Start time in Unix milliseconds. ``ended_ms`` has the same unit."""
     site: bool = False
-    """Whether the site does not answer."""
+    """Whether the site is down."""
     swarm: bool = False
-    """Whether its swarm is not heard."""
+    """Whether the swarm is unreachable."""
     is_told: bool | None = False
-    """Whether the swarm is there, and tells people itself; None where it is there, and nobody knows."""
+    """Whether the swarm is reachable and sends notifications itself. None if it is reachable but that is unknown."""
     why: str = ""
-    """What the site answered when it was first believed to be gone."""
+    """The probe's failure reason when the site was first considered down."""
     had_site: bool = False
     had_swarm: bool = False
-    """The same for any moment of it."""
+    """Whether the site (``had_site``) or the swarm (``had_swarm``) was down at any time in the outage."""
     ended_ms: int = 0
 
     @property
     def is_over(self) -> bool:
-        """Whether all of it is well again."""
+        """Whether both the site and the swarm have recovered."""
         return not (self.site or self.swarm)
 
     def with_state(self, *, site: bool, swarm: bool, is_told: bool | None, why: str) -> "Outage":
-        """The same outage as it is now; ``why`` counts where the site has only just gone."""
+        """Return this outage with an updated state. ``why`` is used only if the site has just gone down."""
         return msgspec.structs.replace(
             self,
             site=site,
@@ -43,9 +43,9 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Memory(msgspec.Struct, omit_defaults=True):
-    """All that survives the watcher."""
+    """The state that the external monitor keeps across restarts."""
 
     outage: Outage | None = None
-    """The newest one."""
+    """The most recent outage."""
     counter: int = 0
-    """Of the newest word for the log."""
+    """The counter of the most recent report for the log."""

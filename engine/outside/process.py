@@ -1,4 +1,4 @@
-"""The process that watches from outside: asks, judges, and tells people itself (a shell)."""
+"""The external monitor's process: probes the site, detects outages and sends notifications."""
 
 import asyncio
 from pathlib import Path
@@ -28,7 +28,7 @@ from engine.teller.situation import Situation
 __all__ = ["check_watched", "watch_from_outside"]
 
 PLACE = Place(0, 3)
-"""It asks as often as each of three agents: every 18 seconds while all is well, and every six when not."""
+"""Probe as often as one of three agents: every 18 seconds while healthy, and every 6 otherwise."""
 LOOK_EVERY_S = 1.0
 OTHERS_WITHIN_S = 5.0
 MAX_MEMORY_BYTES = 64 << 10
@@ -40,7 +40,7 @@ def check_watched(watched: Watched) -> None:
     """Check that the external monitor can start.
 
     Raises:
-        Malformed: nobody would be told, or nothing could say whether this machine is cut off itself.
+        Malformed: There is no notification channel, or no target for the connectivity check.
     """
     if not names_anybody(watched.ways):
         raise Malformed(
@@ -55,15 +55,15 @@ def check_watched(watched: Watched) -> None:
 
 
 async def watch_from_outside(watched: Watched, link: SwarmLink, clock: Clock) -> None:
-    """Watch until cancelled.
+    """Run the external monitor until cancelled.
 
     Raises:
-        Malformed: see ``check_watched``.
+        Malformed: The configuration is incomplete. See ``check_watched``.
     """
     check_watched(watched)
     others = others_of(watched)
     if urlsplit(watched.url).hostname in LOOPBACK:
-        # As in a rehearsal; or the engine's settings name what only the engine's machine can ask.
+        # Either a demo, or the engine's settings name a URL that works only on the engine's host.
         log.warning("asks_this_machine", remedy="name the address that customers use")
     watched.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     watcher = _Watcher(watched, link, clock, others)
@@ -75,7 +75,7 @@ async def watch_from_outside(watched: Watched, link: SwarmLink, clock: Clock) ->
 
 
 class _Watcher:
-    """What each of its tasks sees goes to one judge."""
+    """The monitor's tasks, which feed their observations into one outage detector."""
 
     def __init__(
         self, watched: Watched, link: SwarmLink, clock: Clock, others: tuple[str, ...]
@@ -90,7 +90,7 @@ class _Watcher:
         self._is_warned = self._is_cut_off = False
 
     async def ask_site(self) -> None:
-        """Ask as customers do."""
+        """Probe the site periodically, as a customer would reach it."""
         watched = self._watched
         page = Question(
             watched.url, {watched.subject}, self._hear, watched.host, promise=watched.subject
@@ -98,9 +98,9 @@ class _Watcher:
         await InTurn([page], PLACE, self._clock).run()
 
     async def ask_others(self) -> None:
-        """Ask them when the site and its swarm are silent."""
+        """Run a connectivity check whenever neither the site nor the swarm responds."""
         timeout = aiohttp.ClientTimeout(total=OTHERS_WITHIN_S)
-        # None that is open already: it may be from before.
+        # Use new connections only. An open one may predate a network failure.
         connector = aiohttp.TCPConnector(force_close=True)
         async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
             while True:
@@ -111,7 +111,7 @@ class _Watcher:
                 await asyncio.sleep(LOOK_EVERY_S)
 
     async def judge(self) -> None:
-        """Judge what was seen, say it in the log, and remember it."""
+        """Periodically update the outage state, save it, and submit any report to the log."""
         while True:
             link = self._link
             said = self._judge.step(
@@ -126,7 +126,7 @@ class _Watcher:
             await asyncio.sleep(LOOK_EVERY_S)
 
     def situation(self, watcher: str) -> Situation:
-        """How things stand now, for the teller."""
+        """Return the current state for the notifier."""
         outage = self._judge.memory.outage
         return situation_of(outage, self._watched.fleet, watcher, self._clock.unix_ms())
 
@@ -150,7 +150,7 @@ class _Watcher:
         self._judge.answered(answer)
 
     def _keep(self) -> None:
-        """Have it on disk before anybody is told: whoever comes after us goes on with the same outage."""
+        """Save the state before notifying, so that a restarted monitor continues the same outage."""
         memory = msgspec.json.encode(self._judge.memory)
         if memory == self._kept:
             return
@@ -162,7 +162,7 @@ class _Watcher:
 
 
 def answer_in(heard: tuple[Heard, ...], said: Said, url: str, now_ms: int) -> Answer:
-    """What came of one or two requests, the newest of which answered ``said``."""
+    """Combine one or two probe attempts into a result. ``said`` is the response to the last attempt."""
     newest = heard[-1]
     asked_ms = [now_ms - it.ago_ms - it.took_ms for it in heard]
     return Answer(
@@ -181,6 +181,6 @@ def _memory_in(file: Path) -> Memory:
     except FileNotFoundError:
         return Memory()
     except (OSError, Malformed, msgspec.DecodeError) as error:
-        # What is still wrong is told anew: twice is better than never.
+        # An ongoing outage is notified again, which is better than not at all.
         log.warning("memory_not_used", why=str(error))
         return Memory()

@@ -1,4 +1,4 @@
-"""What is watched from outside, and what the watcher needs of the swarm (values and seams)."""
+"""The external monitor's configuration, and its interface to the swarm."""
 
 from pathlib import Path
 from typing import Protocol
@@ -12,43 +12,45 @@ __all__ = ["SwarmLink", "Watched"]
 
 
 class Watched(msgspec.Struct, frozen=True):
-    """One site, and who is told of it."""
+    """The site to monitor, and where to send notifications about it."""
 
     fleet: str
-    """Its name, as people know it from other messages."""
+    """The fleet's name, as it appears in other notifications."""
     subject: str
-    """What is promised to users, as the manifest's objective calls it."""
+    """The name of the SLO in the fleet manifest."""
     url: str
-    """The promise's address as customers reach it, or ``tcp://host:port``."""
+    """The URL that customers use, or ``tcp://host:port``."""
     folder: Path
-    """Of this process alone: what it has told, and what it has to remember."""
+    """The monitor's private directory, for its state and its record of sent notifications."""
     ways: Orders
-    """By which ways people are told from here: ``engine.outside.telling.read_ways``."""
+    """The notification settings, from ``engine.outside.telling.read_ways``."""
     host: str = ""
-    """The name by which customers come, where ``url`` has only an address."""
+    """The host name that customers use, if ``url`` contains only an IP address."""
     also: tuple[str, ...] = ()
-    """Addresses elsewhere that say whether this machine is cut off itself; asked only when in doubt."""
+    """Extra targets for the connectivity check. They are contacted only when connectivity is in doubt."""
 
 
 class SwarmLink(Protocol):
-    """The connection to the swarm, as far as the watcher needs it. Nothing here waits."""
+    """The external monitor's connection to the swarm. No method blocks."""
 
     def heard_ms(self) -> int | None:
-        """When the swarm was heard last, as ``clock.monotonic_ns() // 1_000_000``; None before the first time.
+        """Return the time of the last contact with the swarm, or None if there has been none.
 
-        That is the older word of two: of enough agents to decide, and of the engine, without which nobody is told.
-        While all is well it is never older than ten seconds, else the swarm is taken for gone.
+        The time is ``clock.monotonic_ns() // 1_000_000``. It is the older of two contacts: with a
+        quorum of agents, and with the engine, which is needed for notifications. For a healthy
+        swarm it must be at most ten seconds old, or the swarm is considered down.
         """
         ...
 
     def is_telling(self) -> bool | None:
-        """Whether the swarm knew when it was heard last that users are not served, and so tells people itself.
+        """Check whether the swarm, at the last contact, knew of user impact and so notifies by itself.
 
-        Planned work counts too; an incident that users do not feel does not: it may stay open for days, and would hide
-        that the site is gone. None where nobody knows: then people are told from here too.
+        A maintenance window also counts. An incident without user impact does not, because it may
+        stay open for days and would hide a site outage. Return None if it is unknown; the monitor
+        then notifies too.
         """
         ...
 
     def say(self, operation: Probed) -> None:
-        """Have ``operation`` ordered in the log as soon as somebody takes it."""
+        """Queue ``operation`` for submission to the log as soon as the swarm accepts it."""
         ...

@@ -1,4 +1,4 @@
-"""The teller of a watcher outside: the same as a swarm's, but that its engine is this very process (a shell)."""
+"""The external monitor's notifier: the swarm's notifier, fed by this process instead of an engine."""
 
 from collections.abc import Callable
 from contextlib import closing
@@ -21,14 +21,14 @@ from engine.toml_files import tables_in
 __all__ = ["names_anybody", "read_ways", "tell_people"]
 
 Look = Callable[[str], Situation]
-"""How things stand now, by whose word: that of the key whose public half is given."""
+"""A function that takes the monitor's public key in hex and returns the current state."""
 
 
 def read_ways(path: Path) -> Orders:
-    """``[tell]`` and ``[handover]`` of a settings file, which may hold other tables too.
+    """Read ``[tell]`` and ``[handover]`` from a settings file, ignoring its other tables.
 
     Raises:
-        Malformed: the file is missing or wrong.
+        Malformed: The file is missing or invalid.
     """
     tell = read_tell(path)
     try:
@@ -41,12 +41,12 @@ def read_ways(path: Path) -> Orders:
 
 
 def names_anybody(ways: Orders) -> bool:
-    """Whether there is anybody to tell."""
+    """Check whether any notification channel is configured."""
     return bool(ways.ways)
 
 
 async def tell_people(folder: Path, ways: Orders, look: Look, clock: Clock) -> None:
-    """Tell people by ``ways`` what ``look`` sees, until cancelled; what was told is remembered in ``folder``."""
+    """Send notifications for the state from ``look`` until cancelled, with a journal in ``folder``."""
     paths = RunPaths(folder)
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
@@ -56,7 +56,7 @@ async def tell_people(folder: Path, ways: Orders, look: Look, clock: Clock) -> N
 
 
 class _OwnTeller(Teller):
-    """Looks for itself each time that it thinks: nobody has to speak to it, and nobody can fall silent."""
+    """A notifier that polls the state before each decision, so it has no engine connection to lose."""
 
     def __init__(
         self,
@@ -73,6 +73,6 @@ class _OwnTeller(Teller):
         self._watcher = signer.public_key.hex()
 
     def think(self) -> None:
-        """Decide by what is seen now."""
+        """Fetch the current state, then decide which notifications to send."""
         self.hear(self._look(self._watcher))
         super().think()

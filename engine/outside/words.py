@@ -1,7 +1,7 @@
-"""What a watcher outside tells people, as the teller takes it (pure).
+"""Converts an outage into the notifier's input, including the message texts. No I/O.
 
-Site and swarm are two troubles of one subject: so there is one message, and who looks after the swarm is called
-again once the site is gone too.
+The site and the swarm are two failures of the same subject. They therefore share one notification,
+and a person who acknowledged the swarm's failure is paged again if the site goes down too.
 """
 
 import re
@@ -18,12 +18,12 @@ LOOK_BETWEEN = "Look at what lies between them: name service, certificate, load 
 LOOK_THERE = "Look whether its machines have power and network: nothing there can repair itself"
 LOOK_AT_SWARM = "Look at its machine: main.py doctor. Until it is heard, count on no repair"
 _LIBRARY = re.compile(r" ssl:.*?\[(.*)\]$")
-"""Behind host and port stands what the system says."""
+"""Extracts the operating system's error text, which follows the host and port."""
 _CERTIFICATE = re.compile(r"certificate verify failed: [^('\"]*[^('\" ]")
 
 
 def reason_in(why: str, url: str) -> str:
-    """What speaks against an answer, in few words and without the address, which may be a secret."""
+    """Return a short reason for a failed probe, without the URL, which may be secret."""
     found = _LIBRARY.search(why)
     text = found[1] if found else why.removeprefix(f"{url}: ")
     if certificate := _CERTIFICATE.search(text):
@@ -32,7 +32,10 @@ def reason_in(why: str, url: str) -> str:
 
 
 def situation_of(outage: Outage | None, fleet: str, watcher: str, now_ms: int) -> Situation:
-    """How things stand at ``now_ms`` (Unix); ``watcher`` is an id that no other one has, in hexadecimal."""
+    """Return the notifier's input for ``outage`` at the Unix time ``now_ms``.
+
+    ``watcher`` is this monitor's unique ID in hexadecimal.
+    """
     if outage is None:
         return Situation(now_ms, fleet, watcher, 0)
     if outage.is_over:
@@ -57,7 +60,7 @@ def _trouble_of(outage: Outage, what: str) -> Trouble:
         Stage.PEOPLE,
         (Fact("Seen", "from another network, which works"), *facts),
         outage.since_ms,
-        # Whoever the swarm calls is not called from here too.
+        # Do not page if the swarm is already paging.
         is_planned=bool(outage.is_told),
         is_own=True,
         do=_remedy(outage),
@@ -66,7 +69,7 @@ def _trouble_of(outage: Outage, what: str) -> Trouble:
 
 
 def _what(outage: Outage) -> str:
-    """What is wrong at the moment."""
+    """Return a title that describes the outage's current state."""
     if outage.site and outage.swarm:
         return "Neither the site nor its swarm answers"
     if outage.site and outage.is_told:
@@ -87,7 +90,7 @@ def _remedy(outage: Outage) -> str:
 
 
 def _alarm_of(outage: Outage) -> Alarm:
-    """The same for ``[handover]``, which tells each id once: that the site is gone too is worth another one."""
+    """Return the alert for ``[handover]``. Each ID is sent once, so a site outage gets its own ID."""
     title, remedy = _what(outage), _remedy(outage)
     if outage.had_site:
         return Alarm(f"outside-{SITE}-{outage.number}", "handed-over", title, remedy=remedy)

@@ -1,1 +1,1 @@
-"""Other machines that a swarm looks after: how one joins, what it reports, and what it may do there."""
+"""Nodes, the other machines in a swarm: how they join, what they report and what they may do."""

@@ -1,4 +1,4 @@
-"""Which places were cut off of late, and what they did meanwhile: for people, once they are heard again (pure)."""
+"""Tracks which nodes were recently disconnected and what they did meanwhile. No I/O."""
 
 from collections.abc import Iterator, Mapping
 
@@ -12,22 +12,22 @@ from engine.vocabulary import ActedAlone, AuthorId
 __all__ = ["Absences"]
 
 SILENT_MS = 60_000
-"""A machine that starts anew, or its network, is back by then."""
+"""Silence after which a node is reported. A reboot or a network restart takes less."""
 TOLD_MS = 600_000
-"""So long that is news."""
+"""How long the notice about a reconnected node is shown."""
 
 
 class Absences:
-    """When each place was heard last, and what was said when it came back."""
+    """The last contact with each node, and the actions it reported after reconnecting."""
 
     def __init__(self) -> None:
         self._heard: dict[AuthorId, int] = {}
         self._back: dict[AuthorId, tuple[int, int]] = {}
-        """When a place came back, and after how long."""
+        """For each node, when it reconnected and how long it was disconnected."""
         self._did: dict[AuthorId, list[ActedAlone]] = {}
 
     def hear(self, place: AuthorId, now_ms: int) -> None:
-        """A place has said something."""
+        """Record a contact with the node ``place``."""
         away_ms = now_ms - self._heard.get(place, now_ms)
         self._heard[place] = now_ms
         if away_ms > CUT_MS:
@@ -36,7 +36,10 @@ class Absences:
     def silent(
         self, fleet: Manifest, places: Mapping[AuthorId, str], now_ms: int
     ) -> Iterator[Away]:
-        """Who was not heard for a minute and has services of ``fleet``; ``places`` says where each stands."""
+        """Yield the nodes that run services of ``fleet`` and have been silent for a minute.
+
+        ``places`` maps each node's author ID to its name in the fleet.
+        """
         for author, place in places.items():
             services = tuple(str(it.name) for it in fleet.service if place and it.place == place)
             since_ms = self._heard.setdefault(author, now_ms)
@@ -44,7 +47,7 @@ class Absences:
                 yield Away(place, since_ms, services)
 
     def acted(self, place: AuthorId, deed: ActedAlone) -> None:
-        """A place has told what it did while it was cut off."""
+        """Record an action that a node took while it was disconnected."""
         # A node repeats its report, and the outcome of an action may become known later.
         others = [
             it
@@ -54,13 +57,14 @@ class Absences:
         self._did[place] = sorted([*others, deed], key=lambda it: it.at_ms)[-8:]
 
     def notices(self, now_ms: int) -> Iterator[str]:
-        """What is news now, a line each."""
+        """Yield one notice for each node that has recently reconnected."""
         for place, (back_ms, away_ms) in self._back.items():
             if now_ms - back_ms > TOLD_MS:
                 continue
-            since_ms = back_ms - away_ms - FRESH_MS  # Deeds have their place's own time.
+            since_ms = back_ms - away_ms - FRESH_MS  # Actions are timed by the node's clock.
             deeds = [it for it in self._did.get(place, ()) if it.at_ms >= since_ms]
             did = ", ".join(f"{it.repair} {it.service} ({it.outcome})" for it in deeds)
-            # No report is no proof of no action: it needs a quorum, and may still be on its way.
+            # A missing report does not prove that no action was taken: it needs a quorum and may be
+            # delayed.
             what = f"; while cut off it used a permit: {did}" if did else ""
             yield f"{place} is reachable again after {span(away_ms)}{what}"

@@ -1,4 +1,4 @@
-"""Acts at a place that is cut off, as far as the ordered fleet permits it, and tells of it later (a shell)."""
+"""Restarts services on a node that is cut off from the swarm, within its permits, and reports that later."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -23,40 +23,40 @@ __all__ = ["Alone", "OneAfterAnother"]
 LOOK_EVERY_S = 1.0
 MAX_BYTES = 1 << 20
 MOST_KEPT = 1_000
-"""Of what was done alone; a permission counts a hundred at most."""
+"""Maximum number of past actions to store. A permit allows at most 100."""
 MOST_TOLD = 16
-"""At once: older ones were told before, or are of no use any more."""
+"""Maximum number of actions per report. Older ones were already reported or no longer matter."""
 log = structlog.get_logger()
 
 
 class OneAfterAnother:
-    """An executor for two who do not know of each other: what a quorum has certified, and what is done alone.
+    """An executor that runs one action at a time, shared by certified actions and actions under a permit.
 
-    Whoever comes second finds another run, and leaves it.
+    If both target the same service, the second finds a different process instance and does nothing.
     """
 
     def __init__(self, executor: Executor) -> None:
-        """Have ``executor`` carry out one action at a time."""
+        """Wrap ``executor``."""
         self._executor = executor
         self._busy = asyncio.Lock()
 
     async def perform(self, key: ActionKey, action: Repair) -> Report:
-        """As the executor does, once it has ended what it is at."""
+        """Perform the action after any running action has finished."""
         async with self._busy:
             return await self._executor.perform(key, action)
 
     async def observe(self, key: ActionKey, action: Repair) -> Report:
-        """As the executor does."""
+        """Check the outcome of the action, without waiting for running actions."""
         return await self._executor.observe(key, action)
 
 
 class Alone:
-    """Acts by standing permissions while ``heard`` says that this place is cut off (a shell)."""
+    """Restarts dead services under their permits while this node is cut off from the swarm."""
 
     def __init__(
         self, file: Path, place: str, heard: Heard, executor: Executor, reporter: Reporter
     ) -> None:
-        """What was done is kept in ``file`` until the swarm knows it."""
+        """Store the actions taken in ``file``, so that they can be reported to the swarm later."""
         self._file = file
         self._place = place
         self._heard = heard
@@ -66,16 +66,16 @@ class Alone:
         self._done = list(_read(file))
         self._untold = asyncio.Event()
         self.status = FleetStatus(())
-        """What runs here now; to be kept up to date."""
+        """The current state of the local services. The caller keeps it up to date."""
         self.is_dismissed = False
-        """Whether the engine has said that this is no place of the swarm any more."""
+        """Whether the engine has reported that this node was removed from the swarm."""
         if self._done:
             self._untold.set()
 
     async def run(
         self, clock: Clock, fleet: Callable[[], Manifest], is_frozen: Callable[[], bool]
     ) -> None:
-        """Look each second until cancelled; ``fleet`` is the newest that was proved here."""
+        """Check the services every second until cancelled. ``fleet`` returns the newest verified fleet."""
         told = asyncio.create_task(self._tell())
         try:
             while True:
@@ -99,7 +99,7 @@ class Alone:
         key = ActionKey(digest_of("alone", action.service.encode(), str(now_ms).encode()), 0)
         log.warning("acts_alone", service=action.service, why="cut off, and permitted by the fleet")
         deed = ActedAlone(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
-        # It counts before it is done: whoever dies over it has used his permission, too.
+        # Record the action first, so that it counts against the permit even if this process dies.
         self._keep([*self._done, deed])
         try:
             report = await self._executor.perform(key, action)
@@ -107,7 +107,7 @@ class Alone:
             log.warning("executor_unreachable", why=str(error))
         else:
             self._keep([*self._done[:-1], msgspec.structs.replace(deed, outcome=report.outcome)])
-        # The newest state that is known may be older than this.
+        # The last known service state may predate the restart.
         self._gone.pop(action.service, None)
         self._untold.set()
 
@@ -116,7 +116,7 @@ class Alone:
         replace_file(self._file, msgspec.json.encode(self._done), mode=PRIVATE)
 
     async def _tell(self) -> None:
-        """Say what was done, once there is somebody to hear it; the log takes each word once."""
+        """Report the actions once the swarm is reachable. The log ignores repeated reports."""
         while True:
             await self._untold.wait()
             self._untold.clear()

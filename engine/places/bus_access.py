@@ -1,7 +1,7 @@
-"""Keeps the bus's port for other machines as the log has it: open while there are places, for exactly these.
+"""Keeps remote access to the bus in sync with the ledger: open only for the enrolled nodes.
 
-The server takes up other callers while it runs. For another port it starts anew, which takes some 50 ms; those
-who were connected come back by themselves.
+The bus server reloads its list of clients while it runs. A port change restarts it, which takes
+about 50 ms, and the clients reconnect automatically.
 """
 
 import asyncio
@@ -31,17 +31,17 @@ if TYPE_CHECKING:
 __all__ = ["BUS", "NEWS", "keep_gate"]
 
 BUS = "nats"
-"""The server's name among the engine's processes."""
+"""The bus server's name among the engine's child processes."""
 NEWS = "news.engine"
-"""Tells places to ask for their papers anew."""
+"""The bus subject that prompts nodes to fetch their configuration again."""
 NEWS_AT_LOOKS = (0, 4, 16)
-"""Counted from a change. It is repeated because the change may restart the server, which loses messages."""
+"""The polls after a change at which it is announced. It is repeated because a server restart loses messages."""
 TROUBLE = "trouble.engine"
 TROUBLE_EVERY = 6
-"""Looks between two words on that."""
+"""Number of polls between two messages to external monitors about user impact."""
 LOOK_EVERY_S = 0.5
 MOST_TRIES = 16
-"""Ports that are tried after that of the screens."""
+"""Number of ports to try, starting after the UI port."""
 log = structlog.get_logger()
 
 
@@ -52,7 +52,11 @@ async def keep_gate(
     bus: "Bus",
     has_trouble: Callable[[], bool],
 ) -> None:
-    """Do so until cancelled; who watches from outside hears whether the swarm ``has_trouble`` that it tells of."""
+    """Update the bus's remote access until cancelled.
+
+    It also publishes ``has_trouble()``, from which external monitors learn whether the swarm is
+    already notifying about a failure.
+    """
     told, looks, changed_at, unapplied = None, 0, 0, None
     while True:
         now, before, unapplied = constitution(), unapplied or far_of(paths), None
@@ -91,7 +95,7 @@ def _tell(supervisor: "Supervisor", number: signal.Signals) -> None:
 
 
 def _wanted(paths: "RunPaths", now: "Genesis", before: Far) -> Far:
-    """The port as it should be: as it was, where only that of the engine cannot be had."""
+    """Return the wanted remote access settings. Keep the bus's port if only the engine's port failed to open."""
     outside = outside_of(paths)
     members: dict[str, Member] = dict(_members(paths, now))
     if outside.why and members:
@@ -109,7 +113,7 @@ def _wanted(paths: "RunPaths", now: "Genesis", before: Far) -> Far:
 
 
 def _free(host: str, port: int) -> str:
-    """An address after ``port`` where callers come in, and other servers at the next."""
+    """Return an address above ``port`` with two free ports in a row, for clients and for other servers."""
     for number in range(port + 1, min(port + MOST_TRIES, 65_534)):
         if server.is_free(f"{host}:{number}") and server.is_free(f"{host}:{number + 1}"):
             return f"{host}:{number}"
@@ -117,7 +121,7 @@ def _free(host: str, port: int) -> str:
 
 
 def _members(paths: "RunPaths", now: "Genesis") -> Iterator[tuple[str, Member]]:
-    """Who comes in from elsewhere: places, and the agents that have their processes there."""
+    """Yield the remote bus clients: the nodes and the agents that they host."""
     for name, post in sorted(amendments_of(now).posts.items()):
         agents = ((str(agent), None) for agent in hosted_at(paths, name))
         for user, kind in ((str(name), post.post), *agents):

@@ -1,7 +1,8 @@
-"""Which nodes run a server of the bus: a node asks, and an operator allows it.
+"""Tracks which nodes run a bus server. A node requests it, and an operator allows it.
 
-A server sees and can drop the traffic of everyone who connects to it, so no node decides that by itself. Each
-node has up to three files in the engine's data directory: its request, the permission, and the server in use.
+A server can read and drop all its clients' traffic, so a node cannot decide this alone. Each node
+has up to three files in the engine's data directory: its request, the permission, and the server in
+use.
 """
 
 from pathlib import Path
@@ -21,17 +22,17 @@ _ACTIVE, _REQUESTED, _ALLOWED = "server", "server-request", "server-allowed"
 
 
 class BusServers:
-    """The requests and permissions of one instance."""
+    """The bus server requests and permissions of one instance."""
 
     def __init__(self, paths: RunPaths) -> None:
         self._folder = paths.awaited
 
     def active(self, node: str) -> Server | None:
-        """Return the server that ``node`` runs for the swarm."""
+        """Return the bus server that ``node`` runs for the swarm, if any."""
         return self._server(node, _ACTIVE)
 
     def requested(self, node: str) -> Server | None:
-        """Return the server that ``node`` has asked for and that no operator has allowed."""
+        """Return the bus server that ``node`` has requested and no operator has allowed yet."""
         return self._server(node, _REQUESTED)
 
     def is_allowed(self, node: str) -> bool:

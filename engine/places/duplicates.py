@@ -1,4 +1,4 @@
-"""Detection of a service that still runs on a node from which it was moved (pure)."""
+"""Detects a service that still runs on a node after it was moved away. No I/O."""
 
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
@@ -18,20 +18,20 @@ class Duplicate(NamedTuple):
 
 
 class Duplicates:
-    """The former nodes of each service, and which of them still run it.
+    """Tracks the former nodes of each service, and which of them still run it.
 
-    The history matters: two nodes may run unrelated services of the same name.
+    The history is needed because two nodes may run unrelated services with the same name.
     """
 
     def __init__(self, fleet: Manifest) -> None:
         """Start with the first fleet of the cluster."""
         self._fleet = fleet
         self._former: set[tuple[str, str]] = set()
-        """Node and service."""
+        """Pairs of a former node and a service name."""
         self._since_ms: dict[tuple[str, str], int] = {}
 
     def follow(self, fleet: Manifest) -> None:
-        """Take the fleet of the next epoch."""
+        """Update the former nodes with the fleet of the next epoch."""
         known = self._former | {(it.place, str(it.name)) for it in self._fleet.service}
         nodes = {str(it.name): it.place for it in fleet.service}
         self._former = {
@@ -46,12 +46,12 @@ class Duplicates:
     def observe(
         self, node: str, status: FleetStatus, now_ms: int, shared: Collection[str] = ()
     ) -> None:
-        """Take what runs on ``node``. Every node can see the ``shared`` services, so they prove nothing."""
+        """Record which services run on ``node``. The ``shared`` ones are visible from every node and are ignored."""
         alive = {str(it.name): it.alive for it in status.services}
         for key in self._former:
             names = {key[1], _renamed(key[1], node)} & alive.keys()
             if key[0] != node or not names:
-                continue  # Without data the last finding holds.
+                continue  # Without data, keep the last result.
             if any(alive[name] and name not in shared for name in names):
                 self._since_ms.setdefault(key, now_ms)
             else:
@@ -72,5 +72,5 @@ class Duplicates:
 
 
 def _renamed(service: str, node: str) -> str:
-    """Return what a node calls its own copy once the name belongs to another node (``places.names``)."""
+    """Return the name that a node gives its own copy once another node owns the service's name."""
     return f"{service}-{node}"

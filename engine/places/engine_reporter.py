@@ -1,4 +1,4 @@
-"""What the engine tells agents on other machines of the services on its own: as a place does, by a key of its own."""
+"""Sends telemetry from the engine's host to remote agents, signed like a node's reports."""
 
 import asyncio
 from collections.abc import Callable
@@ -20,37 +20,37 @@ LOOK_EVERY_S = 1.0
 
 
 def own_key(paths: RunPaths) -> Ed25519Signer:
-    """The key for it, which counts once an operator has ordered it in.
+    """Load or create the engine's reporting key. It is valid once an operator has registered it.
 
     Raises:
-        KeyFileError: it cannot be used.
+        KeyFileError: The key file cannot be used.
     """
     return Ed25519Signer.load_or_create(paths.engine / "eyes.key")
 
 
 class OwnEyes:
-    """Tells what the engine sees, from the moment on when its word counts."""
+    """Publishes the engine's observations once its reporting key is registered."""
 
     def __init__(self, paths: RunPaths, constitution: Callable[[], Genesis], clock: Clock) -> None:
-        """Say nothing as long as all agents are on the engine's machine."""
+        """Create the reporter. It stays silent while all agents run on the engine's host."""
         self._paths = paths
         self._constitution = constitution
         self._clock = clock
         self._eyes: Eyes | None = None
 
     def see(self, seen: Observation) -> None:
-        """Pass one observation on."""
+        """Forward one observation."""
         if self._eyes is not None:
             self._eyes.see(seen)
 
     def remember(self, record: Point | Span) -> None:
-        """Pass one metric or span on."""
+        """Forward one metric sample or span."""
         if self._eyes is not None:
             self._eyes.remember(record)
 
     async def run(self, bus: Bus) -> None:
-        """Do so until cancelled."""
-        # An epoch that another one has ordered: there is no event of ours to wait for.
+        """Wait until the key is registered, then publish reports until cancelled."""
+        # Another process registers the key, so there is no event to wait for.
         while ENGINE not in amendments_of(self._constitution()).posts:  # noqa: ASYNC110
             await asyncio.sleep(LOOK_EVERY_S)
         signer = own_key(self._paths)

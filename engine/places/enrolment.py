@@ -1,7 +1,7 @@
-"""Takes what machines say that want to be places, and gives those their papers that are enrolled (a shell).
+"""The engine's side of joining: handles join requests and sends enrolled nodes their configuration.
 
-What an operator has to decide lies in files of the run: a one-time key for each machine that is awaited, and
-beside it the newest word of that machine. ``main.py place add`` writes the first and reads the second.
+Joins that need an operator go through files in the data directory. Each expected node has a
+one-time key, which ``main.py place add`` writes, and its newest request, which that command reads.
 """
 
 from collections.abc import Mapping
@@ -61,16 +61,16 @@ __all__ = [
 ]
 
 MAX_PAPER_BYTES = 16 << 20
-"""Of one of the files that are handed out: the charters grow with each order."""
+"""Maximum size of a configuration file sent to a node. The epoch configurations grow with each change."""
 _WORD = "freeze"
 _ANEW = "give the command for it anew"
 
 
 class Enrolment:
-    """Answers machines at the engine's port."""
+    """Handles the requests that nodes send to the engine's port."""
 
     def __init__(self, paths: RunPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
-        """Answer by the constitution in force, as ``replay`` has it."""
+        """Use the effective configuration from ``replay`` to answer requests."""
         self._paths = paths
         self._replay = replay
         self._verifier = verifier
@@ -78,7 +78,7 @@ class Enrolment:
         self._bus_servers = BusServers(paths)
 
     def answer(self, raw: bytes) -> Answer:
-        """What the machine gets whose signed request is ``raw``: a ``Welcome`` as JSON, or why not."""
+        """Handle the signed request ``raw``. The reply is a ``Welcome`` as JSON, or the reason for rejection."""
         try:
             progress = progress_in(raw)
             welcome = self._welcome(raw) if progress is None else self._note_progress(raw, progress)
@@ -130,7 +130,7 @@ class Enrolment:
         )
 
     def _welcome_invited(self, raw: bytes, request: Request) -> Welcome:
-        """Answer a node that has a one-time line, and keep its request for the waiting command."""
+        """Answer a node that has a one-time invitation, and store its request for ``place add``."""
         awaited = _awaited(self._paths, request.name)
         if (
             awaited
@@ -169,13 +169,16 @@ class Enrolment:
         return msgspec.structs.replace(welcome, taken=alike | welcome.taken)
 
     def _welcome_new(self, request: Request) -> Welcome:
-        """Answer a node whose key is not in effect, by the next epoch: others may be joining too."""
+        """Answer a node whose key is not in effect yet.
+
+        The answer uses the next epoch's configuration, because other nodes may be joining too.
+        """
         council = self._replay.council
         due = council.changes.due
         post = due.posts.get(request.name)
         pending = post is not None and post.public_key == request.public_key
         if request.name not in amendments_of(council.genesis).posts:
-            self._bus_servers.forget(request.name)  # Of a removed node with the same name.
+            self._bus_servers.forget(request.name)  # Left by a removed node.
         return Welcome(
             taken=_nodes_by_service(due.fleet_in(council.founding.fleet)),
             epoch=council.genesis.epoch,
@@ -197,7 +200,7 @@ class Enrolment:
         return Welcome()
 
     def _far(self, name: AuthorId) -> Far:
-        """The bus as the place ``name`` has to know it: who comes in, and by which word, is for servers alone."""
+        """Return the bus settings for node ``name``. Only bus servers get the client list and the password."""
         far = far_of(self._paths)
         if server_at(self._paths, name) in far.servers:
             return far
@@ -209,10 +212,10 @@ class Enrolment:
         return Page(promise.url, promise.host or "") if promise is not None else Page()
 
     def _note(self, request: Request, post: Post) -> None:
-        """Let the place onto the bus, with the agents that it was given, and show what these claim.
+        """Store the bus keys of the node and its assigned agents, the agents' claims, and any server request.
 
         Raises:
-            Malformed: the bus would not start with what it says.
+            Malformed: The request contains something that would keep the bus from starting.
         """
         paths, hosts = self._paths, hosted_at(self._paths, request.name)
         if request.server is not None:
@@ -234,11 +237,11 @@ def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:
 
 
 def keep_word(paths: RunPaths, entry: Entry, author: AuthorId) -> None:
-    """Note the freeze or thaw that ``author`` has in ``entry``, for places that did not hear it."""
+    """Store the freeze or unfreeze by ``author`` in ``entry``, for nodes that missed it."""
     if not paths.awaited.exists():
         return
     for raw in entry.batch:
-        with suppress(Malformed):  # Others may have anything ordered.
+        with suppress(Malformed):  # Other submissions in the batch may be invalid.
             said = submission_in(raw)
             if said.author == author and isinstance(said.operations[0], Frozen | Thawed):
                 replace_file(paths.awaited / _WORD, raw, mode=PRIVATE)
@@ -252,13 +255,13 @@ def _newest_word(paths: RunPaths) -> bytes:
 
 
 def _keep(file: Path, text: str) -> None:
-    """Write ``text`` where something else stands: others look when a file was changed."""
+    """Write ``text`` only if it differs, because other processes react when the file changes."""
     if not file.exists() or file.read_text().strip() != text:
         replace_file(file, text + "\n")
 
 
 def _keep_key(paths: RunPaths, user: str, key: str) -> None:
-    """Note by which ``key`` the ``user`` comes to the bus: no server starts where two have the same."""
+    """Store the bus key of ``user``. Reject a duplicate key, which would keep the server from starting."""
     file = paths.bus_member(user)
     checked_bus_key(key, user)
     others = (it for it in file.parent.glob(f"*{file.suffix}") if it != file)
@@ -268,7 +271,7 @@ def _keep_key(paths: RunPaths, user: str, key: str) -> None:
 
 
 def _require_server(server: Server) -> None:
-    """Refuse what other servers of the bus, or those who connect, could not read."""
+    """Reject a bus server whose addresses or certificate other servers or clients could not parse."""
     for address in (server.callers, server.servers):
         if address_of(address) != address:
             raise Malformed(
@@ -286,30 +289,30 @@ def _paper(file: Path) -> str:
     return text_in(file, MAX_PAPER_BYTES, "start the engine anew") if file.exists() else ""
 
 
-# --- what an operator's command has to do with it ---------------------------------------------------
+# --- Files shared with the CLI commands -----------------------------------------------------------
 
 
 def await_machine(paths: RunPaths, name: str, awaited: Awaited) -> None:
-    """Let the machine ``name`` speak at the engine's port by a one-time key."""
+    """Allow the node ``name`` to send requests to the engine with a one-time key."""
     paths.awaited.mkdir(mode=0o700, exist_ok=True)
     _word(paths, name).unlink(missing_ok=True)
     replace_file(_key(paths, name), msgspec.json.encode(awaited), mode=PRIVATE)
 
 
 def forget_machine(paths: RunPaths, name: str) -> None:
-    """Await the machine ``name`` no more."""
+    """Remove the one-time key and the stored request of the node ``name``."""
     _key(paths, name).unlink(missing_ok=True)
     _word(paths, name).unlink(missing_ok=True)
 
 
 def awaited_key(paths: RunPaths, name: str, now_ms: int) -> bytes:
-    """The one-time key by which the machine ``name`` is known now; empty where none is awaited."""
+    """Return the valid one-time public key for the node ``name``, or ``b""`` if there is none."""
     awaited = _awaited(paths, name)
     return awaited.public_key if awaited is not None and now_ms < awaited.until_ms else b""
 
 
 def awaited_nodes(paths: RunPaths, now_ms: int) -> dict[str, Awaited]:
-    """Return the one-time lines that have not expired, by the name of the node."""
+    """Return the one-time invitations that have not expired, by node name."""
     found = {it.stem: _awaited(paths, it.stem) for it in sorted(paths.awaited.glob("*.key"))}
     return {name: it for name, it in found.items() if it is not None and now_ms < it.until_ms}
 
@@ -325,7 +328,7 @@ def _awaited(paths: RunPaths, name: str) -> Awaited | None:
 
 
 def request_of(paths: RunPaths, name: AuthorId) -> bytes:
-    """The newest word of the machine ``name``, signed; empty where it has said nothing."""
+    """Return the newest signed request from the node ``name``, or ``b""`` if there is none."""
     try:
         return bytes_in(_word(paths, name), MAX_COMMAND_BYTES, _ANEW)
     except (OSError, Malformed):
@@ -333,13 +336,13 @@ def request_of(paths: RunPaths, name: AuthorId) -> bytes:
 
 
 def host_at(paths: RunPaths, name: str, agents: Mapping[AgentId, int]) -> None:
-    """Have the place ``name`` give ``agents`` processes, each as its so manieth successor."""
+    """Assign ``agents`` to the node ``name``. The mapping gives each agent's generation number."""
     paths.awaited.mkdir(mode=0o700, exist_ok=True)
     replace_file(_hosts(paths, name), msgspec.json.encode(agents), mode=PRIVATE)
 
 
 def hosted_at(paths: RunPaths, name: str) -> dict[AgentId, int]:
-    """Agents that shall have processes at the place ``name``."""
+    """Return the agents that are assigned to the node ``name``, with their generation numbers."""
     try:
         data = bytes_in(_hosts(paths, name), MAX_COMMAND_BYTES, _ANEW)
         return msgspec.json.decode(data, type=dict[AgentId, int])
@@ -348,13 +351,13 @@ def hosted_at(paths: RunPaths, name: str) -> dict[AgentId, int]:
 
 
 def hosted_anywhere(paths: RunPaths) -> frozenset[tuple[AgentId, int]]:
-    """Agents that shall have a process at some place, each with the successor that it is there."""
+    """Return all agents that are assigned to any node, with their generation numbers."""
     names = [it.stem for it in paths.awaited.glob("*.hosts")]
     return frozenset(it for name in names for it in hosted_at(paths, name).items())
 
 
 def server_at(paths: RunPaths, name: str) -> Server | None:
-    """The server of the bus that the place ``name`` has."""
+    """Return the bus server that the node ``name`` runs, if any."""
     return BusServers(paths).active(name)
 
 

@@ -1,4 +1,4 @@
-"""What a machine gives the swarm beside eyes and hands: processes for agents, and a server of the bus (a shell)."""
+"""Runs the agents and the bus server that a node hosts for the swarm."""
 
 import asyncio
 import os
@@ -31,15 +31,15 @@ BUS = "nats"
 MAX_CLAIM_BYTES = 4 << 10
 REPORT_EVERY_S = 5.0
 PROGRESS_REPORTS = 360
-"""Half an hour of reports after an agent starts: no command waits longer."""
+"""Number of progress reports after an agent starts. They cover half an hour, the longest that a command waits."""
 log = structlog.get_logger()
 
 
 class Hosting:
-    """The processes of one place that belong to the whole swarm."""
+    """Supervises the agent processes and the bus server on one node."""
 
     def __init__(self, papers: Papers, clock: Clock) -> None:
-        """None run yet."""
+        """Create the supervisor, with no processes yet."""
         self._papers = papers
         self._paths = papers.paths
         self._supervisor = Supervisor(clock, lambda _: None)
@@ -49,13 +49,13 @@ class Hosting:
 
     @property
     def server(self) -> Server | None:
-        """The server of the bus on this machine, as others reach it."""
+        """This node's bus server with its public addresses, or None if it has none."""
         callers = self._papers.serves
         return server.own_server(self._paths, callers) if callers else None
 
     @property
     def hosted(self) -> tuple[Hosted, ...]:
-        """The agents that have a process here, with what they claim."""
+        """The agents that run on this node, with their signed claims."""
         return tuple(
             Hosted(agent, generation, _bus_key(self._paths, agent).public, self._claim(agent))
             for agent, generation in self._agents.items()
@@ -69,7 +69,7 @@ class Hosting:
             return b""
 
     async def follow(self, welcome: Welcome) -> None:
-        """Run what ``welcome`` wants to have here, and nothing else."""
+        """Start and stop processes so that exactly those assigned in ``welcome`` are running."""
         if welcome.bus_denied and not self._bus_denied:
             fix = f"on the engine's host: main.py place bus {self._papers.known.person}"
             log.warning("bus_server_not_allowed", fix=fix)
@@ -93,7 +93,7 @@ class Hosting:
                 self._reporting = asyncio.create_task(self._report_progress())
 
     async def _report_progress(self) -> None:
-        """Report the CPU time of the agents here: a new one is silent while it replays the ledger."""
+        """Report each local agent's CPU time, because a new agent is silent while it replays the ledger."""
         for _ in range(PROGRESS_REPORTS):
             await asyncio.sleep(REPORT_EVERY_S)
             pids = {it.name: it.pid for it in self._supervisor.states}
@@ -114,7 +114,7 @@ class Hosting:
         runs = any(it.name == BUS for it in self._supervisor.states)
         own = self.server
         if own is None or own not in welcome.far.servers or (runs and welcome.far == before):
-            return  # Nobody is to come here, or not yet.
+            return  # No bus server is needed here, or nothing has changed.
         write_far(self._paths, welcome.far)
         agents = [str(it) for it, member in welcome.far.members.items() if member.post is None]
         prepared = server.prepare_far(self._paths, agents, self._papers.known.person)
@@ -133,7 +133,7 @@ class Hosting:
         return Child(agent, argv, self._paths.agents / f"{agent}.err")
 
     async def stop(self) -> None:
-        """End all of them."""
+        """Stop all hosted processes."""
         await self._stop_reporting()
         await self._supervisor.stop()
 

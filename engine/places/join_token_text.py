@@ -1,4 +1,4 @@
-"""A join token as one word to paste, and the name that a node takes by default. No I/O."""
+"""Encodes and parses join tokens, and derives a node's default name. No I/O."""
 
 import re
 
@@ -10,12 +10,12 @@ from engine.stream.remembered import is_name
 __all__ = ["is_token", "node_name_of", "read_token", "token_text"]
 
 PREFIX = "token:"
-"""Tells a token from a one-time line, whose first part is a name and has no colon."""
+"""Distinguishes a token from a one-time invitation, which starts with a name and so has no colon there."""
 _TOKEN = re.compile(rf"(?:^|\s){PREFIX}")
 
 
 def token_text(invitation: Invitation) -> str:
-    """Return the word for the token whose name and key are in ``invitation``."""
+    """Encode the token whose name and key are in ``invitation`` as a string to paste."""
     return PREFIX + invitation.word
 
 

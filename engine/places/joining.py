@@ -1,7 +1,8 @@
-"""What a machine says that wants to be a place of the swarm, and what it is answered (pure).
+"""The messages between a node and the engine, for joining and for fetching configuration. No I/O.
 
-It is known by a one-time key out of the line that an operator was given for it, until its own key is ordered
-in; from then on by that. The engine orders nothing: it keeps what was said for the operator, whose word counts.
+A node signs with the one-time key from its invitation until its own key is registered, and with its
+own key afterwards. The engine registers nothing itself: it stores the request for an operator to
+approve.
 """
 
 import zlib
@@ -35,66 +36,66 @@ __all__ = [
 ]
 
 ABOUT = "place"
-"""What a command is ``about`` that carries such a request."""
+"""The ``about`` value of a command that carries a node's request."""
 NOT_AWAITED = "no machine is awaited as"
-"""Begins the refusal of a key. A one-time key also gets it when the node's own key has just taken effect."""
+"""Prefix of the error for an unknown key. A one-time key also gets it once the node's own key takes effect."""
 FRESH_MS = 60_000
 MOST_HOSTED = 16
 MAX_FOUND_BYTES = 256 << 10
-"""Of what runs on one machine, unpacked: 512 services with all their aliases take half of it."""
+"""Maximum uncompressed size of a node's service list. 512 services with all their aliases take half of it."""
 
 
 class Found(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What runs on a machine."""
+    """The services on a node, and the calls between them."""
 
     service: Annotated[tuple[ServiceSpec, ...], msgspec.Meta(max_length=MAX_SERVICES)] = ()
     call: Annotated[tuple[CallSpec, ...], msgspec.Meta(max_length=4 * MAX_SERVICES)] = ()
 
     def packed(self) -> bytes:
-        """As it travels."""
+        """Return the compressed encoding that is sent in a request."""
         return zlib.compress(encode(self), 9)
 
 
 class Hosted(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """An agent that a place gives a process."""
+    """An agent that runs on a node."""
 
     agent: AgentId
     generation: int
-    """Which successor of the first it is."""
+    """The agent's generation number, which counts its replacements."""
     bus_key: str
     claimed: bytes = b""
-    """Its claim, as ``engine.cluster.agent_generations`` publishes it; empty until there is one."""
+    """The claim that ``engine.cluster.agent_generations`` publishes. Empty until the agent has made one."""
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A machine's word on itself."""
+    """A node's request to the engine, with its keys and its current state."""
 
     cluster: Digest
     name: AuthorId
     at_ms: int
-    """By its own clock, Unix milliseconds."""
+    """Unix milliseconds by the node's clock."""
     epoch: int
-    """For which its key is claimed; the newest that it knows."""
+    """The epoch that ``claim`` is for: the newest one that the node knows."""
     public_key: bytes
     claim: bytes
-    """The key's own signature over the name, as ``Enrolled`` wants it."""
+    """The node key's signature over the node's name, as ``Enrolled`` requires."""
     bus_key: str
-    """The public half of its key to the bus."""
+    """The node's public key for the bus."""
     found: bytes
-    """A packed ``Found``."""
+    """The node's services, as a compressed ``Found``."""
     known: int = 0
-    """Up to which epoch it has the papers."""
+    """The newest epoch whose configuration the node already has."""
     hosted: Annotated[tuple[Hosted, ...], msgspec.Meta(max_length=MOST_HOSTED)] = ()
     server: Server | None = None
-    """The server of the bus that it has."""
+    """The bus server that the node runs or asks to run."""
     outside: bool = False
-    """Whether it only watches from outside what users get, and has no services of the fleet."""
+    """Whether the node is an external monitor, which runs no services of the fleet."""
 
     def what_runs(self) -> Found:
-        """What runs there.
+        """Decompress and return the node's services.
 
         Raises:
-            Malformed: it is something else, or more than a machine has.
+            Malformed: The data is invalid or too large.
         """
         unpacking = zlib.decompressobj()
         try:
@@ -107,17 +108,17 @@ class Request(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_field
 
 
 class Awaited(msgspec.Struct, frozen=True):
-    """A machine that an operator has given a line for."""
+    """A node for which an operator has created a one-time invitation."""
 
     public_key: bytes
-    """Of the one-time key in it."""
+    """The public half of the invitation's one-time key."""
     until_ms: int
     issuer: AuthorId = AuthorId("")
-    """The operator who printed the line. The line is void once that operator is revoked."""
+    """The operator who created the invitation. Revoking that operator voids it."""
 
 
 class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="agent-progress"):
-    """A node's report on an agent that it has just started. It only extends an operator's wait."""
+    """A node's progress report on a newly started agent. Its only effect is to extend a command's timeout."""
 
     node: AuthorId
     agent: AgentId
@@ -126,45 +127,45 @@ class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag
 
 
 class Page(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The page of users; empty where the engine asks none."""
+    """The URL and host name of the user-facing probe. Empty if the engine has no probe."""
 
     url: str = ""
     host: str = ""
 
 
 class Welcome(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a machine is answered."""
+    """The engine's response to a node's request."""
 
     enrolled: bool = False
-    """Whether its own key counts; until then an operator has to order it in."""
+    """Whether the node's own key is in effect."""
     taken: dict[ServiceName, str] = {}
-    """Where each service of the fleet stands: a machine calls others than those of its own otherwise."""
+    """The node of each service in the fleet. A node renames local services whose names are taken."""
     epoch: int = 0
     genesis: str = ""
-    """The files by which the cluster was founded, and the proofs of all later epochs."""
+    """The bootstrap files (this field, ``policy``, ``fleet``) and the proofs of later epochs (``charters``)."""
     policy: str = ""
     fleet: str = ""
     charters: str = ""
     far: Far = Far()
-    """How the bus is reached, and by whom."""
+    """The addresses of the bus, and the clients that may connect."""
     promise: Page = Page()
-    """What users ask, as the engine knows it."""
+    """The engine's user-facing probe."""
     hosts: dict[AgentId, int] = {}
-    """Agents that shall have a process there, and which successor of the first each is."""
+    """The agents that the node must run, with their generation numbers."""
     word: bytes = b""
-    """The newest freeze or thaw, as its operator has signed it: hands that were away have not heard it."""
+    """The newest signed freeze or unfreeze command, for a node that missed it while disconnected."""
     pending: bool = False
     """Whether the node's own key is in the ledger and takes effect with the next epoch."""
     awaited: bool = False
-    """Whether ``place add`` still runs for this node, and may need other names for its services."""
+    """Whether ``place add`` is still running for this node, and may need it to rename services."""
     key_retired: bool = False
-    """Whether the node's own key was removed. A key never returns, so the node needs a new one."""
+    """Whether the node's own key was removed. A removed key cannot be reused, so the node needs a new one."""
     bus_denied: bool = False
-    """Whether the node asks to run a server of the bus, and no operator has allowed that."""
+    """Whether the node has asked to run a bus server and no operator has allowed it."""
 
 
 def signed_request(request: Request | AgentProgress, signer: Signer) -> bytes:
-    """The encoded ``Signed`` around ``request``."""
+    """Sign ``request`` and return the encoded ``Signed`` envelope."""
     payload = encode(request)
     return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
 
@@ -198,10 +199,10 @@ def progress_in(raw: bytes) -> AgentProgress | None:
 def read_request(
     raw: bytes, key: bytes, cluster: Digest, verifier: Verifier, now_ms: int
 ) -> Request:
-    """The request in ``raw``, if the holder of ``key`` has just signed it for this cluster.
+    """Decode the request in ``raw`` and check that ``key`` has recently signed it for this cluster.
 
     Raises:
-        Malformed: it is none, or not his; says why.
+        Malformed: The request is invalid, stale, or signed by another key or for another cluster.
     """
     request = unchecked(raw)
     if not is_signed_by(raw, key, verifier):
@@ -217,9 +218,9 @@ def read_request(
 
 
 def unchecked(raw: bytes) -> Request:
-    """The request in ``raw``, whoever has signed it.
+    """Decode the request in ``raw`` without checking its signature.
 
     Raises:
-        Malformed: it is none.
+        Malformed: ``raw`` is not a node's request.
     """
     return decode(decode(raw, Signed).payload, Request)

@@ -1,4 +1,4 @@
-"""What a place keeps of the swarm that it belongs to: who it is there, the constitution, and its way to the bus."""
+"""A node's stored membership in a swarm: its identity, the cluster configuration and bus access."""
 
 import secrets
 from pathlib import Path
@@ -40,22 +40,22 @@ MAX_WELCOME_BYTES = 4 << 20
 
 
 class Papers:
-    """The files of one place, in a folder like that of a run."""
+    """The keys and configuration files in a node's data directory, and the requests that update them."""
 
     def __init__(self, paths: RunPaths) -> None:
-        """Those at ``paths``; they need not be there yet."""
+        """Use the data directory ``paths``, which need not exist yet."""
         self.paths = paths
         self._known = paths.root / "place.json"
 
     def is_there(self) -> bool:
-        """Whether this machine is a place already, or was about to become one."""
+        """Check whether this machine has joined the swarm or has started to."""
         return self._known.exists()
 
     def begin(self, known: Known) -> None:
-        """Note to which engine this place belongs, and make its keys."""
+        """Store which engine this node belongs to, and create the node's keys."""
         genesis, root = self.paths.genesis, self.paths.root
         if genesis.exists() and (former := genesis_file.read(genesis).cluster) != known.cluster:
-            # ``leave`` keeps the journal of a swarm, and the next swarm can have the same name.
+            # ``leave`` keeps the old swarm's journal, and a new swarm may have the same name.
             root.rename(root.with_name(f"{root.name}.{former.hex()[:8]}.{secrets.token_hex(2)}"))
         self.paths.make()
         replace_file(self._known, msgspec.json.encode(known), mode=PRIVATE)
@@ -73,23 +73,23 @@ class Papers:
         return self.is_there() and self.paths.genesis.exists()
 
     def find_engine(self, address: str) -> None:
-        """Look for the engine at another ``address`` from now on; it has to have the same certificate."""
+        """Store a new ``address`` for the engine. The engine must still present the same certificate."""
         scheme, _, _ = self.known.url.partition("://")
         known = msgspec.structs.replace(self.known, url=f"{scheme}://{address}")
         replace_file(self._known, msgspec.json.encode(known), mode=PRIVATE)
 
     def forget(self) -> None:
-        """Be a place no more: its keys are removed."""
+        """Delete the node's keys and its record of the engine."""
         known = self.known
         for file in (self._key, self._bus_key(known), self._known):
             file.unlink(missing_ok=True)
 
     @property
     def known(self) -> Known:
-        """The engine, and what this place is called there.
+        """The engine's address and certificate, and this node's name.
 
         Raises:
-            Malformed: this machine is no place.
+            Malformed: This machine has not joined a swarm.
         """
         try:
             data = bytes_in(self._known, MAX_BYTES, "join anew")
@@ -101,10 +101,10 @@ class Papers:
 
     @property
     def signer(self) -> Ed25519Signer:
-        """This place's own key.
+        """This node's signing key.
 
         Raises:
-            KeyFileError: it cannot be used.
+            KeyFileError: The key file cannot be used.
         """
         return Ed25519Signer.load(self._key)
 
@@ -117,14 +117,14 @@ class Papers:
 
     @property
     def serves(self) -> str:
-        """``HOST:PORT`` where others reach a server of the bus on this machine; empty where there is none."""
+        """The ``HOST:PORT`` of this node's bus server, or "" if it has none."""
         try:
             return self._serves.read_text(encoding="utf-8").strip()
         except OSError:
             return ""
 
     def serve(self, address: str) -> None:
-        """Have a server of the bus here, reached at ``address``; none where that is empty."""
+        """Store ``address`` as the address of this node's bus server. An empty address means no server."""
         replace_file(self._serves, address + "\n")
 
     @property
@@ -143,21 +143,21 @@ class Papers:
         outside: bool = False,
         token: AuthorId | None = None,
     ) -> Welcome:
-        """What the engine says to this place, which has ``found`` what runs here.
+        """Send a signed request to the engine and return its response.
 
         Args:
-            found: what is told.
-            now_ms: Unix milliseconds.
-            once: the one-time key, as long as this place's own does not count.
-            known_epoch: up to which the papers are here.
-            hosted: agents that have a process here.
-            server: of the bus, here.
-            outside: whether this place only watches what users get.
-            token: the name of the join token, where ``once`` is its key.
+            found: The services on this node.
+            now_ms: The current time in Unix milliseconds.
+            once: The one-time key, used until this node's own key is in effect.
+            known_epoch: The newest epoch whose configuration this node has.
+            hosted: The agents that run on this node.
+            server: This node's bus server.
+            outside: Whether this node is an external monitor.
+            token: The name of the join token, if ``once`` is a token's key.
 
         Raises:
-            NotFound: the engine does not answer, or does not know the key.
-            Malformed: it refuses.
+            NotFound: The engine does not respond, or does not know the key.
+            Malformed: The engine rejects the request.
         """
         known, own = self.known, self.signer
         afar = Afar(msgspec.structs.replace(known, person=token or known.person), once or own)
@@ -192,10 +192,10 @@ class Papers:
         await Afar(self.known, self.signer).say(lambda: command)
 
     def take(self, welcome: Welcome) -> None:
-        """Keep what the engine has given.
+        """Store the configuration from the engine's response.
 
         Raises:
-            Malformed: it is of another cluster than this place was invited to.
+            Malformed: The configuration is for a different cluster than the invitation.
         """
         known, paths = self.known, self.paths
         if not paths.genesis.exists():
@@ -222,7 +222,7 @@ class Papers:
         replace_file(self._welcome, msgspec.json.encode(kept), mode=PRIVATE)
 
     def follow_names(self, welcome: Welcome) -> bool:
-        """Call services here otherwise where the fleet has others of that name; whether any changed."""
+        """Rename local services to match the names in use in the fleet. Return whether any changed."""
         file = self.paths.settings
         if not file.exists():
             return False
@@ -234,7 +234,7 @@ class Papers:
 
     @property
     def last_welcome(self) -> Welcome:
-        """What the engine said last of the bus, and of agents here: it may be gone when this machine starts."""
+        """The engine's last stored response. The node starts from it if the engine is unreachable."""
         try:
             data = bytes_in(self._welcome, MAX_WELCOME_BYTES, "join anew")
             return msgspec.json.decode(data, type=Welcome)
@@ -246,11 +246,11 @@ class Papers:
         return self.paths.bus / "welcome.json"
 
     def show_way(self, user: str, far: Far) -> None:
-        """Write down how ``user`` reaches the bus from here: the server of this machine first."""
+        """Write the bus credential file for ``user``, listing this node's own bus server first."""
         if not far.servers:
             return
         engine, *others = far.urls
-        # The engine is reached as it was reached before, whatever it calls itself.
+        # Use the host name that already works for the engine, not the one that it advertises.
         host = urlsplit(self.known.url).netloc.rpartition(":")[0]
         urls = [f"wss://{host}:{engine.rpartition(':')[2]}", *others]
         urls.sort(key=lambda it: it != f"wss://{self.serves}")

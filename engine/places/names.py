@@ -1,7 +1,7 @@
-"""What a place calls its services, so that no two of a fleet are called the same (pure).
+"""Keeps service names unique across the nodes of a fleet. No I/O.
 
-The newcomer gets the name of its place behind its own; once the other one is gone, or has moved here, it is
-called as it was found.
+A service whose name is taken gets its node's name as a suffix. It gets its original name back when
+that service has moved to this node.
 """
 
 from collections.abc import Mapping, MutableMapping, MutableSequence
@@ -14,18 +14,18 @@ __all__ = ["renamed", "told_apart"]
 
 _NAMES_SERVICE = ("caller", "callee", "service")
 _BY_SERVICE = ("calls", "health", "host", "resources")
-"""Tables whose keys are services."""
+"""The settings tables whose keys are service names."""
 
 
 def told_apart(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
-    """What ``place`` calls a service that it has found as ``name``; ``taken`` says where each of the fleet stands."""
+    """Return ``name``, with ``-PLACE`` appended if ``taken`` assigns that name to another node."""
     return (
         name if taken.get(ServiceName(internal_name(name)), place) == place else f"{name}-{place}"
     )
 
 
 def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
-    """The settings ``text`` of ``place`` with names that fit the fleet as it is now."""
+    """Return the settings ``text`` of node ``place``, with services renamed to fit the current fleet."""
     written = [str(it.get("name", "")) for it in EditableToml(text).rows("service")]
     inside = {internal_name(name) for name in written}
     for name in written:
@@ -39,7 +39,7 @@ def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
 
 
 def _with(text: str, old: str, new: str) -> str:
-    """Return ``text`` with a service renamed, and every reference to it."""
+    """Return ``text`` with the service ``old`` and all references to it renamed to ``new``."""
     document = EditableToml(text)
     for row in document.rows("service"):
         if row.get("name") == old:

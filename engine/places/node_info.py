@@ -1,4 +1,4 @@
-"""The task with which a node or an external monitor publishes its version and bindings."""
+"""The task with which a node or an external monitor publishes its version and resource bindings."""
 
 import asyncio
 from collections.abc import Mapping
@@ -20,7 +20,10 @@ PUBLISH_EVERY_S = 4.0
 async def publish_node_info(
     bus: Bus, cluster: Digest, author: AuthorId, signer: Signer, resources: Mapping[str, Binding]
 ) -> None:
-    """Publish until cancelled. A binding names the file that holds a password, never the password."""
+    """Publish the node's version and resource bindings periodically, until cancelled.
+
+    A binding names the file that holds a password and never contains the password.
+    """
     bindings = {name: msgspec.json.encode(binding) for name, binding in resources.items()}
     signed = sign_status(NodeInfo(cluster, author, version_running(), bindings), signer)
     while True:

@@ -1,4 +1,4 @@
-"""What the engine knows about each node: contact, version, freeze state, bindings and second copies (pure)."""
+"""The engine's view of each node: last contact, version, freeze state, bindings and duplicates. No I/O."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -22,13 +22,13 @@ from engine.vocabulary import AuthorId, Post, ServiceName
 __all__ = ["NodeRegistry"]
 
 OLD_MONITOR_TIMEOUT_MS = 180_000
-"""An external monitor of an older release contacts the engine only once a minute."""
+"""Contact timeout for an external monitor of an older release, which reports only once a minute."""
 ROUND_TO_MS = 5_000
 """Contact times are rounded, so that rows rarely change."""
 NOTIFY_AFTER_MS = 60_000
-"""The time that an operator has to stop the old copy of a moved service."""
+"""Time that an operator has to stop the old copy of a moved service before a notification is sent."""
 DIFFERS_AFTER_MS = 5_000
-"""A freeze or an unfreeze reaches all connected nodes well within this time."""
+"""Time after which a node's differing freeze state is reported. Connected nodes agree much sooner."""
 
 
 class NodeRegistry:
@@ -46,12 +46,12 @@ class NodeRegistry:
         self._freezes: dict[AuthorId, tuple[FreezeStatus, int]] = {}
         self._infos: dict[AuthorId, NodeInfo] = {}
         self._bindings: dict[str, Mapping[str, Binding]] = {}
-        """By node; the empty name is the engine's host."""
+        """Resource bindings by node. The empty name is the engine's host."""
         self._agreed_ms: dict[str, int] = {}
         self._duplicates = Duplicates(founding)
 
     def follow(self, constitutions: Sequence[Genesis]) -> None:
-        """Take the epochs that are new, and forget nodes that were removed."""
+        """Apply the configurations of new epochs, and forget nodes that were removed."""
         for constitution in constitutions[self._epochs :]:
             amendments = amendments_of(constitution)
             self._fleet = amendments.fleet_in(self._founding)
@@ -66,7 +66,7 @@ class NodeRegistry:
                 self._agreed_ms.pop(gone, None)
         self._epochs = len(constitutions)
 
-    # --- input ----------------------------------------------------------------------------------
+    # --- Input ------------------------------------------------------------------------------------
 
     def contact(self, author: AuthorId, now_ms: int) -> None:
         """Record that a message has just come from ``author``."""
@@ -106,7 +106,7 @@ class NodeRegistry:
     def _place(self, author: AuthorId) -> str:
         return self._places.get(author) or author
 
-    # --- output ---------------------------------------------------------------------------------
+    # --- Output -----------------------------------------------------------------------------------
 
     def resources(self) -> dict[str, Binding]:
         """Return each service's binding on the node that runs it, as far as it is known."""
@@ -132,7 +132,7 @@ class NodeRegistry:
     def rows(
         self, now_ms: int, *, frozen: bool, bus_servers: Collection[str]
     ) -> dict[str, NodeRow]:
-        """Return a row for the engine's host and for each node; ``frozen`` is the state of the fleet."""
+        """Return a row for the engine's host and for each node. ``frozen`` is the fleet's freeze state."""
         own = NodeRow(
             ENGINE,
             NodeRole.ENGINE,
@@ -173,7 +173,7 @@ class NodeRegistry:
         return tuple(str(it.name) for it in self._fleet.service if it.place == node)
 
     def notices(self, rows: Mapping[str, NodeRow], now_ms: int, *, frozen: bool) -> list[str]:
-        """Return the lines for the console about the ``rows``; ``frozen`` is the state of the fleet."""
+        """Return console notices about freeze states and duplicate services. ``frozen`` is the fleet's state."""
         found = []
         if (freeze := self.active_freeze(now_ms)) is not None:
             with suppress(Malformed):
@@ -188,12 +188,12 @@ class NodeRegistry:
         return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_troubles())]
 
     def troubles(self, now_ms: int) -> tuple[Trouble, ...]:
-        """Return the second copies about which people are notified."""
+        """Return the duplicate services that have run long enough to be notified."""
         found = self._duplicate_troubles()
         return tuple(it for it in found if now_ms - it.since_ms >= NOTIFY_AFTER_MS)
 
     def alarms(self, now_ms: int) -> tuple[Alarm, ...]:
-        """Return the same as ``troubles`` in the form of ``[handover]``."""
+        """Return the duplicate services that are due for notification, as ``[handover]`` alerts."""
         return tuple(
             Alarm(it.key, "handed-over", it.title, service=ServiceName(it.fault), remedy=it.do)
             for it in self.troubles(now_ms)
@@ -216,7 +216,7 @@ class NodeRegistry:
 
 
 def _decode(bindings: Mapping[str, bytes]) -> Iterator[tuple[str, Binding]]:
-    """Return the bindings that this release knows and that are safe to print."""
+    """Yield the bindings that this release can decode and that are safe to print."""
     for name, raw in bindings.items():
         with suppress(msgspec.DecodeError, RecursionError, UnicodeDecodeError):
             binding: Binding = _BINDING.decode(raw)

@@ -1,4 +1,4 @@
-"""A machine in another network that watches as customers do: its connection to the swarm, and what it is told to watch."""
+"""Runs a node as an external monitor: its stored settings and its connection to the swarm."""
 
 import asyncio
 from contextlib import suppress
@@ -36,23 +36,23 @@ __all__ = ["Watching", "check_watching", "outpost_at", "run_outpost", "watch_the
 RENEW_EVERY_S = 60.0
 REACH_WITHIN_S = 20.0
 MOST_SAID = 64
-"""Words that wait for the swarm to be there again; the oldest is dropped."""
+"""Maximum number of reports queued while the swarm is unreachable. The oldest is dropped."""
 MAX_BYTES = 64 << 10
 log = structlog.get_logger()
 
 
 class Watching(msgspec.Struct, frozen=True):
-    """What one such machine was told to watch."""
+    """The stored settings of an external monitor."""
 
     url: str
     settings: str
-    """File with the ways by which it tells people."""
+    """Path of the file that configures its notification channels."""
     host: str = ""
     also: tuple[str, ...] = ()
 
 
 def watch_there(paths: RunPaths, watching: Watching) -> None:
-    """Have the place at ``paths`` watch from outside from now on."""
+    """Save ``watching``, which makes the node at ``paths`` an external monitor."""
     replace_file(_file(paths), msgspec.json.encode(watching), mode=PRIVATE)
 
 
@@ -60,17 +60,17 @@ def check_watching(watching: Watching) -> None:
     """Check that an external monitor could start with ``watching``, whose URL may still be empty.
 
     Raises:
-        Malformed: it could not; the message names the missing option.
+        Malformed: An option is missing. The message names it.
     """
     ways = read_ways(Path(watching.settings))
     check_watched(Watched("", "", watching.url, Path(), ways, also=watching.also))
 
 
 def outpost_at(paths: RunPaths) -> Watching | None:
-    """What the place at ``paths`` watches from outside; None for one with services.
+    """Return the external monitor settings of the node at ``paths``, or None for an ordinary node.
 
     Raises:
-        Malformed: the file is damaged.
+        Malformed: The file is damaged.
     """
     try:
         data = bytes_in(_file(paths), MAX_BYTES, "join anew")
@@ -86,10 +86,10 @@ def _file(paths: RunPaths) -> Path:
 
 
 async def run_outpost(paths: RunPaths, watching: Watching) -> None:
-    """Watch until cancelled, whether or not the swarm is there.
+    """Run the external monitor until cancelled, whether or not the swarm is reachable.
 
     Raises:
-        Malformed: a file is wrong, or nobody would be told.
+        Malformed: A file is invalid, or no notification channel is configured.
     """
     log_to_stderr("outside")
     await stay_alone(paths.actuator, "place", 0.0)
@@ -101,7 +101,7 @@ async def run_outpost(paths: RunPaths, watching: Watching) -> None:
         host=watching.host,
         also=watching.also,
     )
-    check_watched(watched)  # Before any contact, which the engine takes as proof that it runs.
+    check_watched(watched)  # Check first: the engine takes any contact as proof of life.
     line = _Line(Papers(paths), genesis, clock)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(line.hold())
@@ -109,27 +109,27 @@ async def run_outpost(paths: RunPaths, watching: Watching) -> None:
 
 
 class _Line:
-    """The connection to the swarm: an ``engine.outside.target.SwarmLink``."""
+    """The monitor's bus connection to the swarm. It implements ``engine.outside.target.SwarmLink``."""
 
     def __init__(self, papers: Papers, genesis: Genesis, clock: Clock) -> None:
         self._papers = papers
         self._genesis = genesis
         self._clock = clock
-        self._heard = Heard(genesis.agent_keys(), genesis.quorum, 0)  # Nobody was heard yet.
+        self._heard = Heard(genesis.agent_keys(), genesis.quorum, 0)  # No contact yet.
         self._is_telling: bool | None = None
         self._engine_ms = 0
         self._said: asyncio.Queue[Operation] = asyncio.Queue(MOST_SAID)
 
     def heard_ms(self) -> int | None:
-        """When enough agents were heard to decide something, and the engine, without which nobody is told."""
+        """Return the older of the last contacts with a quorum of agents and with the engine."""
         return min(self._heard.enough_ms, self._engine_ms) or None
 
     def is_telling(self) -> bool | None:
-        """Whether the engine said last that it tells people of something."""
+        """Return whether the engine last reported that it is sending notifications about a failure."""
         return self._is_telling
 
     def say(self, operation: Operation) -> None:
-        """Have it ordered once there is somebody who takes it."""
+        """Queue ``operation`` for submission once the swarm is reachable."""
         if self._said.full():
             self._said.get_nowait()
         self._said.put_nowait(operation)
@@ -144,7 +144,7 @@ class _Line:
         self._is_telling, self._engine_ms = payload == b"1", self._now_ms()
 
     async def hold(self) -> None:
-        """Be connected whenever that can be had."""
+        """Connect to the bus, retrying until that succeeds, and stay connected."""
         while True:
             await self._renew()
             with suppress(TimeoutError):
@@ -182,7 +182,7 @@ class _Line:
             await submitter.submit([await self._said.get()])
 
     async def _renew(self) -> None:
-        """Learn of new epochs, and of another port of the bus."""
+        """Fetch new epochs and the current bus address from the engine."""
         known = len(read_beginnings(self._papers.paths.charters))
         try:
             welcome = await self._papers.ask(

@@ -1,6 +1,7 @@
-"""What a place may do while it is cut off: nothing, unless the ordered fleet names service, repair, how often and until when.
+"""Decides what a node may do while it is cut off from the swarm. No I/O.
 
-No agent has a say in it, as none is heard: the hands themselves check the permission (pure).
+It may do nothing unless the fleet has a permit that names the service, the fix, a rate limit and an
+expiry. No agent is reachable, so the node checks the permit itself.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -12,31 +13,31 @@ from engine.vocabulary import ActedAlone, AgentId, RestartService
 __all__ = ["CUT_MS", "Heard", "due"]
 
 CUT_MS = 15_000
-"""So long nobody was heard who could decide: a server of the bus that starts anew takes a tenth of it."""
+"""Time without enough agents after which a node is cut off. A bus server restart takes a tenth of this."""
 GONE_MS = 5_000
-"""So long a service has to be gone, as everywhere: its orchestrator may be at work on it."""
+"""Time that a service must be dead before it is restarted, since its orchestrator may be restarting it."""
 
 
 class Heard:
-    """When each agent was heard last: whoever hears too few to decide anything is cut off."""
+    """The time of the last message from each agent, used to detect a network partition."""
 
     def __init__(self, agents: Collection[AgentId], enough: int, now_ms: int) -> None:
-        """``enough`` agents have to be heard: to include an honest one, or to decide."""
+        """Require contact with ``enough`` agents: f + 1 to include a correct one, or a quorum."""
         self._heard = dict.fromkeys(agents, now_ms)
         self._enough = enough
 
     def hear(self, agent: AgentId, now_ms: int) -> None:
-        """An agent has said something."""
+        """Record a message from ``agent``."""
         if agent in self._heard:
             self._heard[agent] = now_ms
 
     @property
     def enough_ms(self) -> int:
-        """Since when too few were heard."""
+        """The latest time at which enough agents were in contact."""
         return sorted(self._heard.values(), reverse=True)[self._enough - 1]
 
     def is_cut_off(self, now_ms: int) -> bool:
-        """Whether too few were heard for ``CUT_MS``."""
+        """Check whether too few agents have been in contact for longer than ``CUT_MS``."""
         return now_ms - self.enough_ms > CUT_MS
 
 
@@ -48,9 +49,10 @@ def due(
     gone: Mapping[str, int],
     done: Sequence[ActedAlone],
 ) -> list[RestartService]:
-    """What is permitted and needed at ``place`` while it is cut off (pure).
+    """Return the restarts that are needed and permitted on the node ``place`` while it is cut off.
 
-    ``gone`` says since when each service has no process, and ``done`` what was done alone before.
+    ``gone`` gives the time since which each service has had no process. ``done`` lists the earlier
+    actions under permits.
     """
     permits = {it.service: it for it in fleet.permit if it.repair == "restart-service"}
     found = []
@@ -65,7 +67,7 @@ def due(
 
 
 def _is_missed(status: ServiceStatus) -> bool:
-    """Whether a service ended that was to stay, and whose orchestrator leaves it so."""
+    """Check whether a service exited unexpectedly and its orchestrator will not restart it."""
     life = status.life
     if life is None:
         return not status.alive and status.exit != CLEAN

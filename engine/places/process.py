@@ -1,4 +1,4 @@
-"""The process of a place: it tells what runs on its machine, and carries out there what a quorum has certified."""
+"""The node process: reports on the local services and executes certified actions on them."""
 
 import asyncio
 import time
@@ -48,19 +48,19 @@ from engine.vocabulary import AgentId, AuthorId
 __all__ = ["run_place"]
 
 RENEW_EVERY_S = 30.0
-"""Between two looks whether an epoch was missed: what the bus has told nobody repeats."""
+"""Interval for checking whether an epoch was missed. Announcements on the bus are not repeated."""
 REACH_WITHIN_S = 10.0
 SOON_S = 0.5
-"""Between two looks what agents here claim."""
+"""Interval for checking whether a hosted agent has made a new claim."""
 log = structlog.get_logger()
 
 
 async def run_place(paths: RunPaths) -> None:
-    """Be the place whose papers lie at ``paths`` until cancelled.
+    """Run the node whose data directory is ``paths`` until cancelled.
 
     Raises:
-        Malformed: a file is wrong, or not what genesis pins.
-        KeyFileError: its key cannot be used.
+        Malformed: A file is invalid or does not match the digest in the genesis.
+        KeyFileError: The node's key cannot be used.
     """
     log_to_stderr("place")
     release_running()  # Cached now, before an upgrade can replace the files.
@@ -70,7 +70,7 @@ async def run_place(paths: RunPaths) -> None:
     hosting = Hosting(papers, SystemClock())
     try:
         while True:
-            # Another fleet counts each time: what stands here may have other hands.
+            # Start over after each fleet change, since the local services may need other executors.
             charters = await _look_after(papers, hosting, founding, charters)
     finally:
         await hosting.stop()
@@ -82,7 +82,7 @@ async def _look_after(
     founding: tuple[Genesis, Rules, Manifest],
     charters: Sequence[Genesis],
 ) -> Sequence[Genesis]:
-    """Watch and mend what the fleet has here, until another one counts; returns all charters by then."""
+    """Monitor and fix the local services until the fleet changes. Return all epoch configurations."""
     paths, clock, ordered = papers.paths, SystemClock(), LogOnceReached()
     place = _place_of(charters[-1] if charters else founding[0], papers.known.person)
     async with open_hands(paths, clock) as hands:
@@ -109,7 +109,7 @@ async def _look_after(
 
 
 async def _reach(papers: Papers, hosting: Hosting) -> NatsBus:
-    """The bus, wherever it is by now: the engine may have another port since this place was last there."""
+    """Connect to the bus, first asking the engine for its address, which may have changed."""
     await hosting.follow(papers.last_welcome)
     while True:
         try:
@@ -124,15 +124,15 @@ async def _reach(papers: Papers, hosting: Hosting) -> NatsBus:
 
 
 async def _ask(papers: Papers, hosting: Hosting) -> tuple[Hosted, ...]:
-    """Get new papers, if there are any, and do what they say; returns what was told of agents here.
+    """Fetch and apply the node's configuration. Return the hosted agents that were reported.
 
     Raises:
-        NotFound: the engine does not answer, or knows this place no more.
-        Malformed: what it answers cannot be used.
+        NotFound: The engine does not respond, or no longer knows this node.
+        Malformed: The engine's response cannot be used.
     """
     hosted = hosting.hosted
-    # Counted in the file: an epoch that was learnt over the bus is in memory only, and ``freeze`` and a
-    # restart without the engine both depend on the file.
+    # Count the epochs in the file. One learnt over the bus is only in memory, and both ``freeze``
+    # and a restart without the engine depend on the file.
     epoch = len(read_beginnings(papers.paths.charters))
     welcome = await papers.ask(
         *(Found(), SystemClock().unix_ms()),
@@ -161,7 +161,7 @@ async def _work(
     bus: NatsBus,
     alone: Alone,
 ) -> None:
-    """Tell what is seen here, and obey what comes over the bus."""
+    """Publish local telemetry, and execute the certificates that arrive over the bus."""
     paths, name, signer, clock = papers.paths, papers.known.person, papers.signer, SystemClock()
     settings, genesis = settings_of(paths), actuator.constitutions[0]
     actuator.bound = bound_in(settings)
@@ -190,7 +190,7 @@ async def _work(
                 stay = (it for it in seen.status.services if it.name in staying)
                 alone.status = FleetStatus(tuple(stay))
 
-        # A cluster may have started its pods on another machine by now.
+        # Exclude Kubernetes services, whose pods may already have been started on another machine.
         here = on_this_machine(settings.resources).items()
         staying = {name for name, bound in here if not isinstance(bound, Kubernetes)}
         work.append(alone.run(clock, lambda: actuator.fleet, lambda: actuator.is_frozen))
@@ -210,7 +210,7 @@ async def _work(
 
 
 def _hear(actuator: Actuator, raw: bytes) -> None:
-    """Stop, or go on, at an operator's word: the actuator says in its log whether it counts."""
+    """Pass a freeze or unfreeze command to the actuator, which logs whether it is valid."""
     actuator.freeze_or_thaw(raw)
 
 
@@ -222,9 +222,9 @@ async def _renew(
     news: asyncio.Event,
     alone: Alone,
 ) -> None:
-    """Ask the engine for new papers whenever it says that there are some, and now and then.
+    """Fetch the node's configuration periodically, and whenever the engine announces a change.
 
-    So epochs are learnt of that began while this place was cut off, and a freeze.
+    This is how the node learns of epochs and freezes that it missed while it was cut off.
     """
     obeyed = b""
     while True:
@@ -240,12 +240,12 @@ async def _renew(
             if word not in (b"", obeyed) and not read_answer(actuator.catch_up(word)).refused:
                 obeyed = word
         except (NotFound, Malformed, OSError) as error:
-            # Whoever was removed hears no agent either, and is not cut off: no permission holds for him.
+            # A removed node also gets no messages from agents, but its permits must not apply.
             alone.is_dismissed = isinstance(error, NotAdmitted) or alone.is_dismissed
             log.info("engine_not_asked", why=str(error))
             told = hosting.hosted
         due_s = time.monotonic() + RENEW_EVERY_S
-        # An agent here claims its place anew in each epoch: the engine has to know at once.
+        # A hosted agent signs a new claim in each epoch, and the engine needs it at once.
         while time.monotonic() < due_s and hosting.hosted == told and not news.is_set():
             with suppress(TimeoutError):
                 async with asyncio.timeout(SOON_S if told or hosting.hosted else RENEW_EVERY_S):

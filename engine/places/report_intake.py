@@ -1,4 +1,4 @@
-"""Takes in what places report over the bus: agents for their windows, the engine for its screens (a shell)."""
+"""Receives the nodes' telemetry reports from the bus, in agents and in the engine."""
 
 from collections.abc import Callable, Sequence
 
@@ -22,12 +22,12 @@ from engine.vocabulary import AuthorId
 __all__ = ["ReportIntake"]
 
 EVERY_MS = 1_000
-"""A place that is well says something each second."""
+"""A healthy node sends a report at this interval."""
 log = structlog.get_logger()
 
 
 class ReportIntake:
-    """Hands on what each place says of its own services."""
+    """Verifies each node's reports and forwards what they say about that node's own services."""
 
     def __init__(
         self,
@@ -39,7 +39,10 @@ class ReportIntake:
         register: SourceRegister | None = None,
         listener: AuthorId = ENGINE,
     ) -> None:
-        """``law`` says whose word counts now, and for which services; ``listener`` is who hears it here."""
+        """Create the intake for the receiver ``listener``.
+
+        ``law`` returns the effective configuration, which determines who may report on which services.
+        """
         self._law = law
         self._verifier = verifier
         self._clock = clock
@@ -56,27 +59,27 @@ class ReportIntake:
         self._refused = ""
 
     async def listen(self, bus: Bus) -> None:
-        """Hear what comes over ``bus`` from now on."""
+        """Subscribe to the reports on ``bus``."""
         await bus.subscribe("seen.*", self._heard)
 
     def await_all(self) -> None:
-        """Enter every place in the register, so that one that says nothing is missed."""
+        """Add every node to the source register, so that a silent node is noticed."""
         if self._register is None:
             return
         amendments = amendments_of(self._law()[0])
-        # The engine's own word, which has no place, is not news to itself.
+        # Skip the engine's own reporting key, which belongs to no node.
         for name in amendments.places.keys() & amendments.posts.keys() - self._sources.keys():
             self._sources[name] = self._register.add(f"place {name}", EVERY_MS)
 
     def silent(self) -> tuple[Away, ...]:
-        """Places of which people must know that they are not heard."""
+        """Return the nodes that have been silent for long enough to notify people."""
         constitution, fleet = self._law()
         amendments = amendments_of(constitution)
         hands = {it: amendments.places.get(it, "") for it in amendments.posts}
         return tuple(self.absences.silent(fleet, hands, self._clock.unix_ms()))
 
     def forget_all(self) -> None:
-        """Begin anew with the register, which was emptied."""
+        """Forget the registered sources, after the source register has been cleared."""
         self._sources.clear()
 
     def _heard(self, _subject: str, payload: bytes) -> None:
@@ -87,7 +90,7 @@ class ReportIntake:
             if not self._clocks.is_new(report):
                 return
             if report.author == ENGINE and self._listener not in amendments_of(constitution).places:
-                return  # Whoever is on the engine's machine sees for himself.
+                return  # Processes on the engine's host observe it directly.
             behind_ms = self._clocks.behind_ms(report, now_ms)
             seen, records = told(report, constitution, fleet, behind_ms)
         except Malformed as error:

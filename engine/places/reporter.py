@@ -1,4 +1,4 @@
-"""Tells the swarm what is seen at a place: each second, and at once when there is something to tell (a shell)."""
+"""Publishes a node's telemetry to the swarm: every second, and at once after a new observation."""
 
 import asyncio
 from collections import deque
@@ -17,14 +17,14 @@ __all__ = ["Eyes"]
 
 EVERY_S = 1.0
 TOGETHER_S = 0.05
-"""What comes so soon after something else goes along with it."""
+"""Observations that arrive within this time are sent in the same report."""
 
 
 class Eyes:
-    """What was seen and is not told yet; the oldest is dropped and counted."""
+    """Buffers and publishes a node's telemetry. On overflow the oldest items are dropped and counted."""
 
     def __init__(self, cluster: Digest, author: AuthorId, signer: Signer, clock: Clock) -> None:
-        """Speak as ``author``, which holds the key of ``signer``."""
+        """Sign reports as ``author``, with the key in ``signer``."""
         self._cluster = cluster
         self._author = author
         self._signer = signer
@@ -36,18 +36,18 @@ class Eyes:
         self._news = asyncio.Event()
 
     def see(self, seen: Observation) -> None:
-        """Take one observation."""
+        """Queue one observation and trigger a report."""
         self._dropped += len(self._seen) == MOST_SEEN
         self._seen.append(seen)
         self._news.set()
 
     def remember(self, record: Point | Span) -> None:
-        """Take one metric or span; it goes along with the next report."""
+        """Queue one metric sample or span for the next report."""
         self._dropped += len(self._records) == MOST_SEEN
         self._records.append(record)
 
     async def run(self, bus: Bus) -> None:
-        """Tell until cancelled; also that there is nothing new."""
+        """Publish reports until cancelled, including empty ones as a heartbeat."""
         while True:
             try:
                 async with asyncio.timeout(EVERY_S):
@@ -63,8 +63,8 @@ class Eyes:
                 await bus.publish(f"seen.{self._author}", report)
 
     def _reports(self, seen: list[Observation], records: list[Point | Span]) -> Iterator[bytes]:
-        """All of it, in as few reports as others take."""
-        # Later than the last, also where the clock was set back.
+        """Yield the signed reports for the data, split so that each fits the frame size limit."""
+        # Keep report times increasing, even if the clock was set back.
         self._said_ms = max(self._said_ms + 1, self._clock.unix_ms())
         report = Report(
             self._cluster,

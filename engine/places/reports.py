@@ -1,7 +1,7 @@
-"""What a place tells of its services, signed by its own key, and how others take it in (pure).
+"""The signed telemetry reports that nodes send, and how receivers validate them. No I/O.
 
-A place's word counts for the services that stand there and for nothing else. Its clock need not agree with
-anybody's: what it says is put at the time when it was said, by the clock of who hears it.
+A node's report is accepted only for the services on that node. Its clock need not be synchronised,
+because each receiver converts the times to its own clock.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -41,7 +41,7 @@ __all__ = [
 ]
 
 ENGINE = AuthorId("engine")
-"""By which name the engine signs what it sees of its own machine, which is no place."""
+"""The author ID under which the engine signs reports about its own host, which is not a node."""
 KINDS: tuple[type[Observation], ...] = (
     LinkSeen,
     ServiceSeen,
@@ -52,11 +52,11 @@ KINDS: tuple[type[Observation], ...] = (
     LevelSeen,
     Relayed,
 )
-"""By number, what may be told. The numbers stay; new kinds come last."""
+"""The observation types, indexed by their number on the wire. Only append to this tuple."""
 MOST_SEEN = 4_096
-"""Of either, in one report."""
+"""Maximum number of observations, of samples, and of spans in one report."""
 JUMP_MS = 2_000
-"""A clock that is off by so much more than before was set."""
+"""If a node's clock offset grows by more than this, its clock is assumed to have been set."""
 _NUMBER: dict[type[Observation], int] = {kind: number for number, kind in enumerate(KINDS)}
 _readers: tuple[Callable[[bytes], Observation], ...] = tuple(
     msgspec.msgpack.Decoder(kind).decode for kind in KINDS
@@ -64,35 +64,35 @@ _readers: tuple[Callable[[bytes], Observation], ...] = tuple(
 
 
 class Report(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """What was seen at a place since its last report."""
+    """The telemetry that a node has collected since its last report."""
 
     cluster: Digest
     author: AuthorId
     said_ms: int
-    """By the place's own clock; each is later than the last."""
+    """The time of the report by the node's clock. It increases strictly."""
     seen: Annotated[tuple[tuple[int, bytes], ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
     points: Annotated[tuple[Point, ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
     spans: Annotated[tuple[Span, ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
     dropped: int = 0
-    """Since its start: what was too much to be told."""
+    """Number of items dropped because of overflow since the node started."""
 
 
 def in_frames(seen: Iterable[Observation]) -> tuple[tuple[int, bytes], ...]:
-    """``seen`` as a report holds it, without what only concerns the place itself."""
+    """Encode observations for a report, leaving out types that are only of local use."""
     return tuple((_NUMBER[type(it)], encode(it)) for it in seen if type(it) in _NUMBER)
 
 
 def signed_report(report: Report, signer: Signer) -> bytes:
-    """The encoded ``Signed`` around ``report``."""
+    """Sign ``report`` and return the encoded ``Signed`` envelope."""
     payload = encode(report)
     return encode(Signed(payload, signer.sign(Domain.REPORT, payload)))
 
 
 def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> Report:
-    """The report in ``raw``, if a place of this cluster has signed it.
+    """Decode the report in ``raw`` and check that a node of this cluster has signed it.
 
     Raises:
-        Malformed: it is none; the message says why.
+        Malformed: The report is invalid. The message gives the reason.
     """
     if len(raw) > MAX_FRAME_BYTES:
         raise Malformed(f"a report of {len(raw)} bytes")
@@ -110,23 +110,23 @@ def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> Report
 
 
 class Clocks:
-    """By how much the clock of each place is behind that of who hears it."""
+    """Estimates how far each node's clock is behind the receiver's, and rejects replayed reports."""
 
     def __init__(self) -> None:
         self._behind: dict[AuthorId, int] = {}
         self._said: dict[AuthorId, int] = {}
 
     def is_new(self, report: Report) -> bool:
-        """Whether ``report`` comes after all that its author has said: nothing is heard twice."""
+        """Check whether ``report`` is later than its author's previous one, and record its time if so."""
         if report.said_ms <= self._said.get(report.author, 0):
             return False
         self._said[report.author] = report.said_ms
         return True
 
     def behind_ms(self, report: Report, now_ms: int) -> int:
-        """What is to be added to the times in ``report``, which has come now.
+        """Return the offset to add to the times in ``report``, which arrived at ``now_ms``.
 
-        The quickest way that one took is the best measure; a detour delays, and does not turn clocks back.
+        The smallest observed difference is the best estimate, because network delay only adds to it.
         """
         behind = now_ms - report.said_ms
         known = self._behind.get(report.author, behind)
@@ -139,22 +139,23 @@ class Clocks:
 def told(
     report: Report, constitution: Genesis, fleet: Manifest, behind_ms: int
 ) -> tuple[list[Observation], list[Point | Span]]:
-    """What ``report`` tells of the services that stand at its place.
+    """Return the observations, samples and spans in ``report`` for the services on its author's node.
 
     Raises:
-        Malformed: something else is in it.
+        Malformed: An observation cannot be decoded.
     """
     place = amendments_of(constitution).places.get(report.author, "")
     is_known = place or report.author == ENGINE
     here = {str(it.name) for it in fleet.service if is_known and it.place == place}
     reported = list(_observations(report.seen))
-    # Nobody has seen what is still to come: it would make the past of all that others tell.
+    # Clamp future times, which would make all other sources' data look out of date.
     seen = [
         moved
         for it in reported
         if (moved := _of_here(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
     ]
-    # A caller's word on who answers elsewhere reaches all agents alike: none has seen that itself.
+    # A caller's data about a remote callee reaches all agents from one source, so mark it as
+    # relayed.
     seen += [
         Relayed(it.at_ms, it.caller, it.callee)
         for it in seen
@@ -183,9 +184,9 @@ def statuses_in(report: Report) -> list[StatusSeen]:
 
 
 def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:
-    """``seen`` at ``place`` without the state of services that stand elsewhere.
+    """Return ``seen`` without the state of services that belong to nodes other than ``place``.
 
-    What is left here of one that was moved away is dead, and it is not.
+    The stopped old copy of a moved service would otherwise make the service look dead.
     """
     if not isinstance(seen, StatusSeen):
         return seen
@@ -198,7 +199,7 @@ def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation
 
 def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
     for number, data in frames:
-        if 0 <= number < len(KINDS):  # A later release may tell more.
+        if 0 <= number < len(KINDS):  # Skip types added by later releases.
             try:
                 yield _readers[number](data)
             except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:

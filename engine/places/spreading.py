@@ -1,4 +1,4 @@
-"""Which agent stands where, so that the loss of one machine costs as little as possible (pure)."""
+"""Places agents on nodes so that losing one machine does the least harm. No I/O."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -8,13 +8,13 @@ from engine.vocabulary import AgentId
 __all__ = ["HERE", "losses", "spread"]
 
 HERE = ""
-"""The engine's own machine."""
+"""The node name that stands for the engine's host."""
 
 
 def spread(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId, str]:
-    """Who moves where: the fewest that have to, so that all machines have equally many, or one more.
+    """Return the fewest moves after which the machines' agent counts differ by at most one.
 
-    ``stands`` says where each agent is now; ``places`` are the machines beside the engine's own.
+    ``stands`` gives each agent's current node. ``places`` lists the nodes other than the engine's host.
     """
     machines = [HERE, *places]
     count = Counter(dict.fromkeys(machines, 0))
@@ -22,7 +22,7 @@ def spread(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId
     moves = {}
     most = -(-len(stands) // len(machines))
     least = len(stands) // len(machines)
-    # From the last on: who leads stays where he is.
+    # Start with the last agent, so that the primary stays where it is.
     for agent, at in reversed([*stands.items()]):
         emptiest = min(machines, key=lambda it: count[it])
         is_crowded = at not in count or count[at] > most
@@ -35,9 +35,10 @@ def spread(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId
 
 
 def losses(stands: Mapping[AgentId, str], quorum: int, buses: Sequence[str]) -> list[str]:
-    """Machines whose loss stops all decisions: too many agents stand there, or the only server of the bus.
+    """Return the machines whose loss stops all decisions.
 
-    ``buses`` are the machines that have one.
+    Such a machine hosts too many agents, or the only bus server. ``buses`` lists the machines that
+    have a bus server.
     """
     count = Counter(stands.values())
     machines = dict.fromkeys([*stands.values(), *buses])

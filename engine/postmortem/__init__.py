@@ -1,6 +1,8 @@
-"""Incidents afterwards: found again in a ledger, told as a postmortem, and replayed.
+"""Finds past incidents in a ledger, writes postmortems for them, and replays them.
 
-``past`` is the way in. ``folding`` reads a ledger and ``index`` remembers where in it each incident lies;
-``gathering`` follows the log through one, and ``telling`` makes a ``model.Postmortem`` of that. ``sections``
-puts it into words, and ``template`` makes a document of those.
+``engine.postmortem.past`` is the entry point. ``engine.postmortem.folding`` reads a ledger, and
+``engine.postmortem.index`` records where each incident is in it. ``engine.postmortem.gathering``
+collects one incident's entries, and ``engine.postmortem.telling`` builds a ``Postmortem`` from
+them. ``engine.postmortem.sections`` turns that into text, and ``engine.postmortem.template``
+renders the document.
 """

@@ -1,4 +1,4 @@
-"""The account of an incident with all that was known of it in the end (pure)."""
+"""Builds an incident's summary from everything that is known about it afterwards. No I/O."""
 
 from collections.abc import Sequence
 
@@ -20,7 +20,7 @@ from engine.stream.state import ScreenState
 
 
 def account_in(gathered: Gathering, felt: Impact, seen: Sequence[ScreenState]) -> Account:
-    """What messages told of it, and what came to light since."""
+    """Return the incident summary: what the notifications reported, plus what was learnt later."""
     assert gathered.incident is not None, "an incident that the log does not have cannot be told"
     began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
     around = Seen(
@@ -42,7 +42,7 @@ def account_in(gathered: Gathering, felt: Impact, seen: Sequence[ScreenState]) -
 
 
 def _felt(gathered: Gathering, felt: Impact, seen: Sequence[ScreenState], began_ms: int) -> Felt:
-    """What users felt as messages have told it, else as far as the engine's pictures go."""
+    """Return the user impact as it was notified, or else as computed from the state history."""
     counted = gathered.beside.felt
     if felt.subject:
         if not felt.bad:

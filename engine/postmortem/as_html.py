@@ -1,4 +1,4 @@
-"""Blocks as HTML that needs nothing from anywhere else (pure)."""
+"""Renders document blocks as self-contained HTML. No I/O."""
 
 from base64 import b64encode
 from collections.abc import Iterable
@@ -38,16 +38,16 @@ PAGE = """\
 </body>
 </html>
 """
-"""What a document stands in."""
+"""The HTML page that wraps a document."""
 
 
 def text(said: str) -> str:
-    """``said`` as HTML that shows just that."""
+    """Escape ``said`` so that HTML shows it literally."""
     return escape(plain(said))
 
 
 def render(blocks: Iterable[Block]) -> str:
-    """All ``blocks``."""
+    """Render ``blocks`` as HTML."""
     return "\n".join(map(_block, blocks))
 
 
@@ -78,7 +78,7 @@ def _command(command: str) -> str:
 
 
 def _file(name: str, content: str) -> str:
-    """A link that holds the file itself, and what checks it."""
+    """Return a download link that embeds the file, followed by the command that verifies it."""
     data = b64encode(content.encode()).decode()
     link = f'<a download="{text(name)}" href="data:application/json;base64,{data}">{text(name)}</a>'
     return f"{link} <code>main.py verify {text(name)}</code>"
@@ -87,12 +87,12 @@ def _file(name: str, content: str) -> str:
 def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
     head = "".join(f"<th>{text(it)}</th>" for it in titles)
     lines = [f"<tr>{head}</tr>"] if titles else []
-    # Whoever opens or pastes a table in a spreadsheet must get no formula.
+    # Cells are escaped so that a spreadsheet does not read them as formulas.
     lines += [f"<tr>{''.join(map(_cell, row))}</tr>" for row in rows]
     return f"<table>{''.join(lines)}</table>"
 
 
 def _cell(said: str) -> str:
-    """A cell; a time or a number stays in one line."""
+    """Render a table cell. Short text, such as a time or a number, does not wrap."""
     short = ' class="short"' if len(said) <= SHORT else ""
     return f"<td{short}>{escape(cell(said))}</td>"

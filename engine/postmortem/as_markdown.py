@@ -1,4 +1,4 @@
-"""Blocks as Markdown, as GitHub and GitLab show it (pure)."""
+"""Renders document blocks as Markdown for GitHub and GitLab. No I/O."""
 
 from collections.abc import Iterable
 
@@ -8,7 +8,7 @@ from engine.postmortem.plots import bars
 
 
 def render(blocks: Iterable[Block]) -> str:
-    """All ``blocks``, with an empty line between them."""
+    """Render ``blocks`` as Markdown, separated by blank lines."""
     return "\n\n".join(filter(None, map(_block, blocks)))
 
 
@@ -32,7 +32,7 @@ def _block(block: Block) -> str:
         case Folded(title, inner):
             return f"<details><summary>{markdown(title)}</summary>\n\n{render(inner)}\n\n</details>"
         case _:
-            return ""  # Files go beside a text, not into it.
+            return ""  # Markdown cannot embed attached files.
 
 
 def _item(text: str, command: str) -> str:
@@ -40,7 +40,7 @@ def _item(text: str, command: str) -> str:
 
 
 def code(text: str) -> str:
-    """``text`` between as many backticks as it takes."""
+    """Format ``text`` as inline code, with enough backticks to enclose any that it contains."""
     fence = "`"
     while fence in text:
         fence += "`"
@@ -52,6 +52,6 @@ def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
     width = len(titles) or max((len(row) for row in rows), default=1)
     head = titles or ("",) * width
     lines = [head, ("---",) * width]
-    # Whoever pastes a table into a spreadsheet must get no formula.
+    # Cells are escaped so that a spreadsheet does not read them as formulas.
     said = [tuple(markdown(cell(it)) for it in row) for row in rows]
     return "\n".join(f"| {' | '.join(cells)} |" for cells in (*lines, *said))

@@ -1,4 +1,4 @@
-"""Blocks as plain text for a terminal (pure)."""
+"""Renders document blocks as plain text for a terminal. No I/O."""
 
 import textwrap
 from collections.abc import Iterable
@@ -9,11 +9,11 @@ from engine.postmortem.plots import bars
 
 WIDTH = 100
 LEAST = 30
-"""Columns that the last cell of a row has at least."""
+"""Minimum width, in characters, of the table column that wraps."""
 
 
 def render(blocks: Iterable[Block], width: int = WIDTH) -> str:
-    """All ``blocks`` in lines of ``width``, with an empty line between them."""
+    """Render ``blocks`` as text wrapped to ``width``, separated by blank lines."""
     return "\n\n".join(filter(None, (_block(it, width) for it in blocks)))
 
 
@@ -42,7 +42,7 @@ def _block(block: Block, width: int) -> str:
 
 
 def _table(rows: list[tuple[str, ...]], width: int) -> str:
-    """Columns as wide as what is in them; the widest one wraps."""
+    """Render a table whose columns fit their contents. The widest column wraps."""
     cells = [tuple(map(plain, row)) for row in rows]
     sizes = [max(map(len, column)) for column in zip(*cells, strict=True)]
     widest = sizes.index(max(sizes))

@@ -1,14 +1,14 @@
-"""What a document is made of, whatever its format: plain text in a few shapes (pure)."""
+"""The format-independent building blocks of a document. No I/O."""
 
 import msgspec
 
 
 class Block(msgspec.Struct, frozen=True):
-    """A piece of a document. All text in it is shown as it is, never read as markup."""
+    """Base class of document blocks. Their text is shown literally and never parsed as markup."""
 
 
 class Paragraph(Block, frozen=True):
-    """Some sentences."""
+    """A paragraph of text."""
 
     text: str
 
@@ -20,18 +20,18 @@ class Code(Block, frozen=True):
 
 
 class Table(Block, frozen=True):
-    """Rows under titles."""
+    """A table with optional column titles."""
 
     titles: tuple[str, ...]
-    """Empty for a list of facts: the first cell of a row names the second."""
+    """Column titles. Empty for a table of name and value pairs."""
     rows: tuple[tuple[str, ...], ...]
 
 
 class Items(Block, frozen=True):
-    """A list; of things to do, each can be ticked off."""
+    """A bulleted list, or a checklist if ``to_do`` is set."""
 
     items: tuple[tuple[str, str], ...]
-    """A text, and a command that belongs to it, or nothing."""
+    """Pairs of a text and a related command, which may be empty."""
     to_do: bool = False
 
 
@@ -40,27 +40,27 @@ class Line(msgspec.Struct, frozen=True):
 
     name: str
     points: tuple[tuple[int, int], ...]
-    """Time in Unix milliseconds, and per mille."""
+    """Pairs of a time in Unix milliseconds and a value in per mille."""
 
 
 class Plot(Block, frozen=True):
-    """Shares over time."""
+    """A graph of percentages over time."""
 
     title: str
     lines: tuple[Line, ...]
     marks: tuple[tuple[int, str], ...] = ()
-    """Moments worth naming."""
+    """Labelled moments, as pairs of a time and a label."""
 
 
 class Proofs(Block, frozen=True):
-    """Files that the document brings along, where its format can."""
+    """Files that are embedded in the document, if its format supports that."""
 
     files: tuple[tuple[str, str], ...]
-    """Name and content."""
+    """Pairs of a file name and its content."""
 
 
 class Folded(Block, frozen=True):
-    """What most readers pass over."""
+    """A collapsed section with details that most readers skip."""
 
     title: str
     blocks: tuple[Block, ...]

@@ -1,4 +1,4 @@
-"""A ledger's file, folded from its first entry or from any place whose state is known."""
+"""Applies a ledger file to the state machine, from the first entry or from a saved state."""
 
 import sqlite3
 from bisect import bisect_left
@@ -19,11 +19,11 @@ from engine.signing import Ed25519Verifier
 from engine.vocabulary import Entry
 
 PAGE = 1024
-"""Entries that are read at once; whoever writes to the ledger may go on between."""
+"""Number of entries read per query. The ledger's writer can continue between queries."""
 
 
 class Step(NamedTuple):
-    """An entry, and what followed from it."""
+    """A ledger entry and the events that applying it produced."""
 
     entry: Entry
     happenings: Sequence[Happening]
@@ -32,13 +32,13 @@ class Step(NamedTuple):
 
 
 class LedgerFold:
-    """Folds the ledger in one file; it reads and changes nothing."""
+    """Reads a ledger file and applies its entries to a state machine. It never writes to the file."""
 
     def __init__(self, path: Path) -> None:
-        """Look at the ledger in the file ``path``, and at the policy and the fleet beside it.
+        """Open the ledger file ``path``, and read the policy and the fleet next to it.
 
         Raises:
-            Malformed: they cannot be used; names file and remedy.
+            Malformed: A file cannot be used. The message names it and the fix.
         """
         self.path = path
         if not path.is_file():
@@ -59,10 +59,10 @@ class LedgerFold:
         self._verifier = Ed25519Verifier()
 
     def replay(self, state: bytes | None = None) -> Replay:
-        """A fold that stands before the first entry, or where ``state`` was taken.
+        """Return a replay positioned before the first entry, or at the saved ``state``.
 
         Raises:
-            Malformed: another release took it.
+            Malformed: The state was saved by another release.
         """
         verifier = self._verifier
         council = Council(self.genesis, self.rules, self.manifest, verifier, convicts(verifier))
@@ -72,29 +72,29 @@ class LedgerFold:
         return replay
 
     def row(self, number: int) -> Row | None:
-        """Entry ``number`` as it is kept; None where there is none.
+        """Return the stored row of entry ``number``, or None if there is none.
 
         Raises:
-            Malformed: the ledger is damaged.
+            Malformed: The ledger is damaged.
         """
         rows = self._rows(number, 1) if number > 0 else []
         return rows[0] if rows and rows[0].number == number else None
 
     def follow(self, replay: Replay, last: int | None = None) -> Iterator[Step]:
-        """Fold on from where ``replay`` stands, up to entry ``last`` or to the end.
+        """Apply and yield the entries after the position of ``replay``, up to ``last`` or the end.
 
         Raises:
-            Malformed: the ledger is damaged.
+            Malformed: The ledger is damaged.
         """
         return (step for step, _ in self.follow_dated(replay, last))
 
     def follow_dated(
         self, replay: Replay, last: int | None = None
     ) -> Iterator[tuple[Step, Timestamp]]:
-        """Do the same as ``follow``, and also yield where each time comes from.
+        """Apply entries like ``follow``, and yield each with its timestamp and that timestamp's source.
 
         Raises:
-            Malformed: the ledger is damaged.
+            Malformed: The ledger is damaged.
         """
         for entry, time, chain in self._dated(replay.epochs.head[0] + 1, last):
             happenings = replay.apply(entry)

@@ -1,4 +1,4 @@
-"""The first page of a postmortem: the account in order, for somebody who reads no further (pure)."""
+"""The first page of a postmortem: a summary for readers who read no further. No I/O."""
 
 from collections.abc import Callable, Iterator
 
@@ -26,15 +26,15 @@ from engine.postmortem.model import Postmortem
 from engine.postmortem.wording import why
 
 At = Callable[[int, str], str]
-"""A time by the reader's clock, in a form of ``strftime``."""
+"""A function that formats Unix milliseconds in the reader's time zone with a ``strftime`` format."""
 MOST_CALLS = 6
 EXACT_MS = 120_000
-"""What lasted less long is told to the second."""
+"""For incidents shorter than this, times are shown with seconds."""
 UNNAMED = "to be named"
 
 
 def account_table(told: Postmortem, at: At) -> Table:
-    """What was broken, for whom, how long, what it cost, why, and what was done."""
+    """Return the summary table: what broke, for whom, for how long, the cost, the cause and the actions."""
     return Table((), tuple((name, text) for name, text in _rows(told, at) if text))
 
 
@@ -62,13 +62,13 @@ def _rows(told: Postmortem, at: At) -> Iterator[tuple[str, str]]:
 
 
 def _nobody_knows(meanwhile: tuple[str, ...]) -> str:
-    """Whoever reads on looks there first; that it was so is not said."""
+    """State that the cause is unknown, and list concurrent incidents as leads without blaming them."""
     others = f" At the same time {listed(list(meanwhile))}." if meanwhile else ""
     return f"Nobody found out.{others}"
 
 
 def _broken(account: Account) -> str:
-    """What people saw; why it was so comes further down."""
+    """Describe the symptom that people saw, without its cause."""
     if account.felt.subject and not account.felt.is_kept:
         return sentence(fails(account.felt.subject, over=account.is_over))
     seen = account.signs[0].partition(" (usually ")[0] if account.signs else what(account)
@@ -76,7 +76,7 @@ def _broken(account: Account) -> str:
 
 
 def _so_many(permille: int, of: str) -> str:
-    """``4 in 10 of those``; a share that is no figure stands alone."""
+    """Format a share, as in ``4 in 10 of those``. A share that means everybody gets no suffix."""
     said = sentence(share(permille))
     return said if said.endswith("everybody") else f"{said} of {of}"
 
@@ -115,7 +115,7 @@ def _how_long(told: Postmortem, at: At) -> str:
 
 
 def times_note(told: Postmortem) -> str:
-    """Return what a reader must know to trust the times; empty if there is nothing."""
+    """Return a caveat about the accuracy of the incident's times, or "" if there is none."""
     if not told.times_observed:
         return f"{sentence(RECEIPT_NOTE)}."
     if not told.clock_step_ms:
@@ -128,7 +128,7 @@ def times_note(told: Postmortem) -> str:
 
 
 def next_steps(told: Postmortem, at: At) -> Block:
-    """What to do next, who might do it, and until when."""
+    """Return the table of action items, with a proposed owner and due date for each."""
     if not told.tasks:
         return Paragraph("Nothing is left to do.")
     rows = tuple(

@@ -1,4 +1,4 @@
-"""Follows the log through one incident and keeps what its postmortem is made of (pure)."""
+"""Collects the data for one incident's postmortem while the log is replayed. No I/O."""
 
 from collections.abc import Sequence
 
@@ -23,68 +23,68 @@ from engine.vocabulary import (
 )
 
 MAX_RECORD = 2_000
-"""Entries of the record; an incident has about thirty."""
+"""Maximum number of timeline entries kept. A typical incident has about 30."""
 MAX_CALLED = 64
 NOTHING_BESIDE = Beside()
 MAX_BESIDE = 1_024
-"""Incidents at the same time that are told apart."""
+"""Maximum number of concurrent incidents that are tracked separately."""
 _EVERYWHERE = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
 )
-"""What concerns every incident that is open."""
+"""The event kinds that concern every open incident."""
 
 
 class Gathering:
-    """What the log says of one incident."""
+    """Collects everything that the log records about one incident."""
 
     def __init__(
         self, key: str, council: Council, after: Epochs, beside: Beside = NOTHING_BESIDE
     ) -> None:
-        """Follow what ``council`` folds, which stands before the incident, ``after`` some entries.
+        """Follow ``council``, a state machine positioned before the incident, at the log position ``after``.
 
-        ``beside`` is what the engine heard of it and the log does not have.
+        ``beside`` holds what the engine observed about the incident outside the log.
         """
         self.beside = beside
         self.reads = as_heard(beside)
         self.key = IncidentKey(key)
         self.council = council
         self.incident: Incident | None = None
-        """As the newest entry about it left it."""
+        """The incident's state after the newest entry that concerns it."""
         self.record: list[TimelineEntry] = []
         self.left_out = 0
         self.decided_ms: dict[int, int] = {}
-        """By attempt."""
+        """The time of each decision, by attempt number."""
         self.acted_ms = 0
-        """When the last repair was done."""
+        """When the last fix was executed."""
         self.frozen_ms = 0
-        """For how long a freeze kept the swarm from repairing."""
+        """How long a freeze kept the swarm from fixing the incident."""
         self._is_frozen = False
         self.opened_ms = 0
         self.closed_ms = 0
         self.newest_ms = 0
-        """Of the last entry that was followed."""
+        """The time of the last entry processed."""
         self.first, self.last = 0, 0
         self.approvals: dict[Digest, AuthorId] = {}
-        """Who approved which plan."""
+        """The operator who approved each plan, by plan digest."""
         self.outdated: set[Digest] = set()
-        """Proposals that were dropped as out of date, and that nobody refused."""
+        """Proposals that were dropped as out of date rather than rejected."""
         self.before: tuple[str, ...] = ()
-        """Which other incidents were open when it began."""
+        """The other incidents that were open when this one opened."""
         self.meanwhile: dict[str, None] = {}
-        """And which began while it was open."""
+        """The other incidents that opened while this one was open."""
         self.known: tuple[Remembered, ...] = ()
         """Earlier incidents, the oldest first."""
         self.called: list[Called] = []
-        """Who was called, and who answered."""
+        """The pages that were sent, and their acknowledgements."""
         self.phrases: dict[tuple[int, str, str], str] = {}
-        """What is better said otherwise than in the record, by entry, kind and speaker."""
+        """Better wordings for some timeline entries, by entry number, kind and author."""
         self._story = Story(council, after=after, most=MAX_BESIDE, is_dated=True)
 
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
-        """Take in the next entry and what the council made of it."""
+        """Process the next entry and the events that the state machine produced for it."""
         if self.incident is not None:
             received_ms = max(received_ms, self.newest_ms)
-        # What was under way when the freeze came did not wait for it.
+        # An action that was already running when the freeze began was not delayed by it.
         if self._is_frozen and not any(
             (it.kind, it.incident) == ("acted on", self.key) for it in happenings
         ):
@@ -134,7 +134,7 @@ class Gathering:
         elif said.kind == CALLED and office_of(author, self.council.genesis) is Office.SPEAKER:
             way = next((it.text for it in said.facts if it.name == "way"), "")
             call = Called(said.at_ms, way)
-            # What was not in the log at once was said again.
+            # Skip duplicates: the notifier resubmits a report that did not reach the log at once.
             self.called += [call] if call not in self.called else []
         del self.called[:-MAX_CALLED]
 

@@ -1,4 +1,4 @@
-"""What users felt: the SLO probe's signed words, and what the engine saw second by second (pure)."""
+"""Computes user impact from the SLO probe's signed reports and the engine's state history. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
@@ -9,29 +9,29 @@ from engine.stream.state import Health, ScreenState
 from engine.vocabulary import Probed
 
 MOST_SERVICES = 4
-"""Lines in one graph that can be told apart."""
+"""Maximum number of services in one graph, so that the lines stay distinguishable."""
 WORTH_SHOWING = 10
-"""Per mille of failed requests that a service has to reach."""
+"""Error rate, in per mille, that a service must reach to appear in the graph."""
 
 JUDGED_MS = 1_250
-"""From the middle of a second until the engine has the probe's verdict on it, about."""
+"""Approximate delay from the middle of a second until the engine has the probe's result for it."""
 
 Bad = tuple[int, int]
-"""From when to when; 0 for until now."""
+"""The start and end of a failure in Unix milliseconds. An end of 0 means that it is ongoing."""
 
 
 class Colour(NamedTuple):
-    """What the probe found, until the next one."""
+    """The probe's state from ``since_ms`` until the next change. ``green`` means success."""
 
     green: bool
     since_ms: int
 
 
 def hear(colours: list[Colour], received_ms: int, probed: Probed) -> None:
-    """Take in what the probe said next.
+    """Update the list of state changes ``colours`` with the probe's next report.
 
-    Each word says for how long its colour has held. What the way into the ledger took is in the receipt,
-    so the word that came quickest knows best since when.
+    Each report says how long its state has held. The time of receipt includes the delay of reaching
+    the ledger, so the earliest computed start is the most accurate.
     """
     since_ms = received_ms - probed.held_ms
     if not colours or colours[-1].green is not probed.green:
@@ -41,7 +41,7 @@ def hear(colours: list[Colour], received_ms: int, probed: Probed) -> None:
 
 
 def answered(seen: Iterable[ScreenState]) -> list[Colour]:
-    """What the promised page answered whoever asks it as a user; nothing where nobody does."""
+    """Return the state changes of the user-facing probe in the state history. Empty without a probe."""
     colours = list[Colour]()
     for state in seen:
         pages = [it for it in state.links.values() if it.health not in (None, Health.UNKNOWN)]
@@ -54,7 +54,7 @@ def answered(seen: Iterable[ScreenState]) -> list[Colour]:
 
 
 def bad_spans(colours: Sequence[Colour]) -> list[Bad]:
-    """When the probe was red."""
+    """Return the periods in which the probe failed."""
     until_now = Colour(green=True, since_ms=0)
     return [
         (it.since_ms, then.since_ms) for it, then in pairwise([*colours, until_now]) if not it.green
@@ -62,9 +62,10 @@ def bad_spans(colours: Sequence[Colour]) -> list[Bad]:
 
 
 def during(spans: Sequence[Bad], from_ms: int, to_ms: int, hold_ms: int) -> tuple[Bad, ...]:
-    """Those of ``spans`` that belong to what went on from ``from_ms`` to ``to_ms``; 0 is now.
+    """Return the failure periods in ``spans`` that belong to an incident from ``from_ms`` to ``to_ms``.
 
-    The promise is kept again once it has been kept for ``hold_ms``: what failed shortly before counts too.
+    A ``to_ms`` of 0 means that the incident is open. A failure that ended less than ``hold_ms``
+    before the incident, or before another included failure, is included too.
     """
     found: list[Bad] = []
     next_ms = from_ms
@@ -79,7 +80,7 @@ def during(spans: Sequence[Bad], from_ms: int, to_ms: int, hold_ms: int) -> tupl
 
 
 def served(seen: Iterable[ScreenState]) -> Graph | None:
-    """The share of good requests, second by second, or whether the promised page was; nothing where nobody asked."""
+    """Return a per-second graph of the share of successful requests or probes, or None without data."""
     seen = tuple(seen)
     points = [
         (it.at_ms - JUDGED_MS, it.slo.history[-1])
@@ -95,7 +96,7 @@ def served(seen: Iterable[ScreenState]) -> Graph | None:
 
 
 def failing(seen: Sequence[ScreenState], suspect: str) -> tuple[Graph, ...]:
-    """The share of failed requests of the services that failed most, the suspect first."""
+    """Return error rate graphs for the services with the most errors, the suspect first."""
     worst: dict[str, float] = {}
     for state in seen:
         for name, row in state.services.items():

@@ -1,7 +1,8 @@
-"""Where in a ledger each incident lies: found once, and kept in the user's cache.
+"""An index of where each incident is in a ledger, stored in the user's cache directory.
 
-Beside each incident's row the index has a state of the fold from shortly before, so that one incident
-is folded without all that came before it. It is made of the ledger alone: whoever deletes it loses time.
+For each incident the index also has a snapshot of the state machine from shortly before it, so that
+one incident can be replayed without the whole history. The index is derived from the ledger alone,
+so deleting it only costs time.
 """
 
 import hashlib
@@ -27,15 +28,15 @@ from engine.stream.past import PastIncident
 from engine.vocabulary import Probed, ProbeRun, ProbeSummary
 
 SHAPE = 7
-"""Of what is kept: rises when rows come to say something else."""
+"""Version of the cache format. Increase it when the meaning of the rows changes."""
 STATE_EVERY = 64
-"""Entries between two states: so many are folded to come to where an incident begins, at most."""
+"""Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""
 MAX_STATES = 2_048
-"""Some kilobytes each; incidents before them are folded from an older one, or from the first entry."""
+"""Maximum number of snapshots, of a few kilobytes each. Older incidents replay from further back."""
 MAX_COLOURS = 20_000
-"""Changes of what the SLO probe found: where each incident hurts users, for years."""
+"""Maximum number of SLO probe state changes. It lasts for years, even if every incident affects users."""
 MAX_INDEXES = 64
-"""Ledgers whose index is kept; the one that was used least lately goes."""
+"""Maximum number of ledgers with a cached index. The least recently used one is deleted."""
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS incidents (
@@ -46,13 +47,13 @@ CREATE TABLE IF NOT EXISTS states (number INTEGER PRIMARY KEY, state BLOB NOT NU
 
 
 class Head(msgspec.Struct, frozen=True, array_like=True):
-    """Up to where a ledger was read."""
+    """The ledger position up to which the index is complete."""
 
     shape: int
     number: int
     chain: bytes
     received_ms: int = 0
-    """A ledger that was fetched again has the same chain, but other times of receipt."""
+    """The entry's time of receipt. A refetched ledger has the same chain but different times."""
 
 
 class IndexedIncident(msgspec.Struct):
@@ -60,13 +61,13 @@ class IndexedIncident(msgspec.Struct):
 
     first: int
     last: int
-    """The first and the last entry that are about it."""
+    """The numbers of the first and the last entry about the incident."""
     row: PastIncident
     times_observed: bool
     steps: list[tuple[int, int]] = []
     """Each clock step while it was open: the first entry after the step, and its size."""
     probes: dict[str, tuple[ProbeRun, ...]] = {}
-    """By agent, its probe results."""
+    """The probe results of each agent."""
 
     def aligned_ms(self, number: int, at_ms: int) -> int:
         """Return the time of entry ``number`` by the clock as it was at the incident's end."""
@@ -74,29 +75,29 @@ class IndexedIncident(msgspec.Struct):
 
 
 class Index:
-    """The incidents of one ledger."""
+    """An index of the incidents in one ledger."""
 
     def __init__(self, fold: LedgerFold, folder: Path | None = None) -> None:
-        """Find those in the ledger of ``fold``; what is known is kept in ``folder``."""
+        """Open the index for the ledger of ``fold``. The cache file is stored in ``folder``."""
         self._fold = fold
         self._db = _open(fold.path, folder or _cache())
         self._read: Head | None = None
         self._incidents: dict[str, IndexedIncident] = {}
         self._colours: list[Colour] = []
         self._states: dict[int, bytes] = {}
-        """Those that are not in the file."""
+        """Snapshots that are not yet in the cache file, by entry number."""
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the cache file."""
         self._db.close()
 
     def catch_up(self, progress: Callable[[str], None] = lambda _: None) -> None:
-        """Take in what was ordered since the last time.
+        """Index the entries that were added since the last call.
 
         The newest entries may still get their times from later ones, so they are not cached.
 
         Raises:
-            Malformed: the ledger is damaged.
+            Malformed: The ledger is damaged.
         """
         newest = self._head(self._fold.newest())
         if newest == self._read:
@@ -155,12 +156,12 @@ class Index:
             found.times_observed &= time.is_observed
 
     def all(self) -> list[PastIncident]:
-        """Every incident up to the last ``catch_up``, the newest first."""
+        """Return all incidents as of the last ``catch_up``, newest first."""
         rows = [it.row for it in self._incidents.values()]
         return sorted(rows, key=lambda it: int(it.number), reverse=True)
 
     def colours(self) -> list[Colour]:
-        """What the SLO probe found, the oldest first."""
+        """Return the SLO probe's state changes, oldest first."""
         return self._colours[-MAX_COLOURS:]
 
     def incident(self, key: str) -> IndexedIncident:
@@ -174,10 +175,10 @@ class Index:
         return self._incidents[key]
 
     def row(self, key: str) -> PastIncident:
-        """One incident as it was at the last ``catch_up``.
+        """Return the list row of one incident as of the last ``catch_up``.
 
         Raises:
-            Malformed: there is no such incident.
+            Malformed: There is no such incident.
         """
         return self.incident(key).row
 
@@ -196,13 +197,13 @@ class Index:
         ]
 
     def before(self, key: str) -> tuple[Replay, int]:
-        """A fold that stands shortly before an incident, and the last entry that is about it.
+        """Return a replay positioned shortly before an incident, and the number of its last entry.
 
         Raises:
-            Malformed: there is no such incident.
+            Malformed: There is no such incident.
         """
         found = self.incident(key)
-        # Whatever else was open when it began has to be known from its own beginning, too.
+        # Incidents that were already open must be replayed from their own start too.
         first = min([found.first, *(self._incidents[it.key].first for it in self.open_before(key))])
         if recent := [number for number in self._states if number < first]:
             return self._fold.replay(self._states[max(recent)]), found.last
@@ -213,7 +214,7 @@ class Index:
             return self._fold.replay(unpacked(states.fetchone()[0], STATE_BYTES)), found.last
         return self._fold.replay(), found.last
 
-    # --- what is kept ---------------------------------------------------------------------------
+    # --- Cache file -------------------------------------------------------------------------------
 
     def _head(self, number: int) -> Head:
         row = self._fold.row(number)
@@ -222,7 +223,7 @@ class Index:
         )
 
     def _resumed(self) -> Replay:
-        """Load the cache and return the fold where it ends; drop it if the ledger is another by now."""
+        """Load the cache and return a replay positioned at its end. Clear a cache that no longer fits the ledger."""
         decode = msgspec.msgpack.decode
         self._read, self._states = None, {}
         with self._db:
@@ -272,7 +273,7 @@ class Index:
 
 
 def index_of(ledger: Path, folder: Path | None = None) -> Path:
-    """The file of the index of ``ledger``, in the user's cache unless told otherwise."""
+    """Return the path of the index for ``ledger``, in ``folder`` or else in the user's cache directory."""
     name = hashlib.sha256(str(ledger.resolve()).encode()).hexdigest()[:24]
     return (folder or _cache()) / f"{name}.sqlite"
 
@@ -282,7 +283,7 @@ def _cache() -> Path:
 
 
 def _open(ledger: Path, folder: Path) -> sqlite3.Connection:
-    """The index of ``ledger``; in memory where nothing can be written."""
+    """Open the index database for ``ledger``. Use an in-memory one if the file cannot be written."""
     path = index_of(ledger, folder)
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""One incident as a row of a list (pure)."""
+"""Builds the rows of the incident list. No I/O."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
@@ -15,10 +15,10 @@ from engine.stream.past import PastIncident
 from engine.vocabulary import Ended, Noted, Remarked
 
 MAX_WORDS = 32
-"""Of people and of log lines, that one can be found by."""
+"""Maximum number of searchable texts (notes and log templates) per incident."""
 
 NOISE = frozenset({IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED})
-"""What only one agent has seen."""
+"""Statuses of incidents that only one agent has observed."""
 FOREVER_MS = 1 << 62
 
 
@@ -30,7 +30,11 @@ def row_of(
     council: Council | None = None,
     noted: str = "",
 ) -> PastIncident:
-    """What a list has of ``incident``; ``said`` is what people wrote, ``noted`` the newest of it, and ``council`` knows what others did."""
+    """Return the list row for ``incident``.
+
+    ``said`` holds the notes that people wrote, and ``noted`` is the newest one. ``council``
+    supplies the actions that were taken outside the swarm.
+    """
     account = account_of(incident, council, Seen(opened_ms, closed_ms))
     diagnosis = incident.told_diagnosis
     suspects = diagnosis.hypotheses if diagnosis is not None else ()
@@ -60,12 +64,12 @@ def row_of(
 
 
 def begun(rows: Iterable[PastIncident], failed: Sequence[Bad], hold_ms: int) -> list[PastIncident]:
-    """``rows``, each from its first failed request on where users noticed it first, as its story has it."""
+    """Return ``rows``, with each start moved back to the first failed request, as in the postmortem."""
     found, until_ms, failed = [], 0, sorted(failed)
     for row in sorted(rows, key=lambda it: it.opened_ms):
-        # While another incident was open, nobody can say whose that request was.
+        # While another incident was open, a failed request cannot be attributed to this one.
         if until_ms < row.opened_ms:
-            # Without all that came later: a year has thousands of both.
+            # Skip later failures, for speed: a year has thousands of incidents and failures.
             before = failed[: bisect_right(failed, (row.closed_ms or FOREVER_MS, FOREVER_MS))]
             if bad := during(before, row.opened_ms, row.closed_ms, hold_ms):
                 row = replace(row, opened_ms=min(row.opened_ms, bad[0][0]))
@@ -76,14 +80,14 @@ def begun(rows: Iterable[PastIncident], failed: Sequence[Bad], hold_ms: int) -> 
 
 
 class Listing:
-    """Follows the log and keeps a row for each incident."""
+    """Follows the log and maintains one list row per incident."""
 
     def __init__(self, council: Council, rows: dict[str, PastIncident] | None = None) -> None:
-        """Follow what ``council`` folds; go on from ``rows``."""
+        """Follow the state machine ``council``, starting from the existing ``rows``."""
         self._council = council
         self.rows = rows if rows is not None else {}
         self.changed: set[str] = set()
-        """Keys whose rows are new or other than they were."""
+        """The keys of rows that were added or changed."""
 
     def step_clock(self, step_ms: int) -> None:
         """Move the start of each open incident by a clock step, so that its duration stays true."""
@@ -93,7 +97,7 @@ class Listing:
                 self.changed.add(key)
 
     def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
-        """Take in what followed from the next entry."""
+        """Update the rows with the events of the next entry."""
         for it in happenings:
             incident = self._council.incidents.get(it.incident) if it.incident else None
             if incident is None or it.kind in ("ignored", "probe-summary"):

@@ -1,4 +1,4 @@
-"""Real log lines in a postmortem that a person reads. A language model gets it without them."""
+"""Adds real log lines to a postmortem for human readers. An LLM never receives them."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from engine.telemetry.log_examples import LogExample
 
 
 def with_log_examples(postmortem: Postmortem, ledger: Path) -> Postmortem:
-    """Return ``postmortem`` with the examples stored beside ``ledger`` in place of templates."""
+    """Return ``postmortem`` with log templates replaced by the example lines stored next to ``ledger``."""
     cause = postmortem.cause
     examples = read_examples(ledger.with_name(FILE_NAME), postmortem.incident)
     if not examples:

@@ -1,6 +1,7 @@
-"""A postmortem as values: what ``main.py incident export --format json`` writes.
+"""The postmortem data model, which ``main.py incident export --format json`` writes.
 
-Times are Unix milliseconds, spans are milliseconds; null stands where nobody can say. Texts are for people.
+Times are Unix milliseconds and durations are milliseconds. A null value means unknown. Texts are
+for human readers.
 """
 
 import msgspec
@@ -11,43 +12,43 @@ from engine.telemetry.log_examples import LogExample
 from engine.vocabulary import Certificate
 
 FORMAT = 1
-"""Rises when a field comes to mean something else; new fields come without it."""
+"""Version of the JSON format. It increases when a field changes meaning, but not for new fields."""
 
 
 class Part(msgspec.Struct, frozen=True):
-    """A plain part."""
+    """Base class of the postmortem's immutable structs."""
 
 
 class Times(Part, frozen=True, kw_only=True):
-    """How long each stage took."""
+    """The duration of each stage of an incident."""
 
     notice_ms: int | None = None
-    """From the first request that failed to the first agent's word."""
+    """Time from the first failed request to the first agent's report."""
     decide_ms: int | None = None
-    """From that word to the decision for a repair that was done in the end."""
+    """Time from the first agent's report to the decision on the last fix that was executed."""
     mend_ms: int | None = None
-    """From that decision until users were served again."""
+    """Time from the decision on the fix until users were served again."""
     total_ms: int | None = None
-    """From the first sign until users were served again, or until the incident was closed."""
+    """Time from the first symptom until users were served again, or until the incident was closed."""
 
 
 class Impact(Part, frozen=True, kw_only=True):
-    """What users felt, as the SLO probe measured it; it shares no request with anybody."""
+    """The user impact, as the SLO probe measured it with its own requests."""
 
     subject: str = ""
-    """What the fleet promises; empty if there is no data for the incident, or only for a part."""
+    """The name of the SLO. Empty if data is missing for all or part of the incident."""
     bad: tuple[tuple[int, int], ...] = ()
-    """From when to when the promise was broken; the last ends with 0 while it still is."""
+    """The periods in which the SLO was violated. An end of 0 means that the violation is ongoing."""
     bad_ms: int = 0
-    """For how long in all, up to the newest entry of the ledger."""
+    """The total duration of the violations, up to the newest ledger entry."""
     worst_permille: int | None = None
-    """The share of good requests in the worst second."""
+    """The share of successful requests in the worst second."""
     shared_with: tuple[str, ...] = ()
-    """Other incidents that were open: part of it may be theirs."""
+    """Other incidents that were open at the same time and may have caused part of the impact."""
     signs: tuple[str, ...] = ()
-    """What the agents saw."""
+    """The anomalies that the agents observed."""
     by_page: bool = False
-    """Whether the agents measured it, which ask the promised page as users do."""
+    """Whether the impact was measured by the agents' probes of the user-facing URL."""
     evidence: str = ""
     """If nothing failed, the measurements that cover the incident: ``3 probes succeeded``."""
     failed_probes: int = 0
@@ -59,7 +60,7 @@ class Reason(Part, frozen=True, kw_only=True):
 
     text: str
     weight: float
-    """In natural-log odds: how far it moved the agent that judged; negative speaks against."""
+    """How much this evidence moved the diagnosing agent, in natural-log odds. Negative means against."""
 
 
 class Suspect(Part, frozen=True, kw_only=True):
@@ -71,56 +72,56 @@ class Suspect(Part, frozen=True, kw_only=True):
     probability: float
     reasons: tuple[Reason, ...] = ()
     told: str = ""
-    """What its log says is wrong, where that is more exact than ``kind``; ids as ``certificate-expired``."""
+    """The ID of a cause found in the log that is more specific than ``kind``, such as ``certificate-expired``."""
 
 
 class Cause(Part, frozen=True, kw_only=True):
-    """Why it happened, as far as the agents found out."""
+    """The agents' findings on the cause of the incident."""
 
     suspect: Suspect | None = None
     found_by: tuple[str, ...] = ()
-    """Who put it first."""
+    """The agents that ranked this suspect first."""
     less_likely: tuple[Suspect, ...] = ()
     ruled_out: tuple[Suspect, ...] = ()
     is_sure: bool = True
-    """Whether the suspect may be told as the cause."""
+    """Whether the suspect is certain enough to be presented as the cause."""
 
 
 class Try(Part, frozen=True, kw_only=True):
-    """One attempt at mending it."""
+    """One attempt to fix the incident."""
 
     number: int
     plan: str
-    """In words; empty where there was none."""
+    """A description of the plan. Empty if there was none."""
     risk: str = ""
     accepted_by: tuple[str, ...] = ()
     rejected_by: tuple[str, ...] = ()
     approved_by: str = ""
-    """The person whose yes it needed."""
+    """The operator who approved the plan, if it needed approval."""
     certificate: str = ""
-    """Digest in hexadecimal; empty where none was complete."""
+    """The certificate's digest in hexadecimal. Empty if no certificate was completed."""
     outcome: str = ""
-    """What came of it."""
+    """A description of the attempt's outcome."""
 
 
 class Proof(Part, frozen=True, kw_only=True):
-    """A certificate, which ``main.py verify`` checks."""
+    """A certificate of the incident, which ``main.py verify`` can check."""
 
     digest: str
     signed_by: tuple[str, ...]
     entry: int
-    """The entry whose fold decided."""
+    """The number of the ledger entry at which the plan was decided."""
     certificate: Certificate
 
 
 class Moment(Part, frozen=True, kw_only=True):
-    """One step of the story; voices that said the same are one."""
+    """One line of the timeline. Identical statements by several agents are merged into one."""
 
     at_ms: int
     who: tuple[str, ...]
     text: str
     entry: int
-    """The first entry of the ledger that holds it; 0 for what the probe measured."""
+    """The number of the first ledger entry that records it, or 0 for a probe measurement."""
 
 
 class Alike(Part, frozen=True, kw_only=True):
@@ -133,41 +134,41 @@ class Alike(Part, frozen=True, kw_only=True):
 
 
 class Task(Part, frozen=True, kw_only=True):
-    """Something to do afterwards."""
+    """A follow-up action after the incident."""
 
     text: str
     command: str = ""
-    """That does it, or helps."""
+    """A command that performs the action or helps with it."""
     owner: str = ""
-    """Who might do it: whoever looked after the incident; empty where nobody did."""
+    """The proposed owner: the person who acknowledged the incident. Empty if nobody did."""
     due_ms: int = 0
-    """Until when that would be well; 0 for now."""
+    """The proposed due time. 0 means now."""
 
 
 class Graph(Part, frozen=True, kw_only=True):
-    """What was measured second by second: time and per mille."""
+    """A per-second time series, as pairs of a time and a value in per mille."""
 
     name: str
     points: tuple[tuple[int, int], ...]
 
 
 class Postmortem(Part, frozen=True, kw_only=True):
-    """One incident, told to whoever was not there."""
+    """The complete description of one incident, for readers who were not involved."""
 
     format: int = FORMAT
     incident: str
     cluster: str
-    """Its id in hexadecimal: whose keys have signed."""
+    """The ID, in hexadecimal, of the cluster whose keys signed the records."""
     title: str
     status: str
     summary: str
-    """In two sentences."""
+    """A summary in two sentences."""
     began_ms: int
-    """The first sign: a failed request, or an agent's word."""
+    """The time of the first symptom: a failed request or an agent's report."""
     ended_ms: int
-    """When it was closed; 0 while it is open."""
+    """When the incident was closed, or 0 while it is open."""
     entries: tuple[int, int]
-    """The first and the last entry of the ledger that are about it."""
+    """The numbers of the first and the last ledger entry about the incident."""
     times: Times
     impact: Impact
     cause: Cause
@@ -177,25 +178,25 @@ class Postmortem(Part, frozen=True, kw_only=True):
     tasks: tuple[Task, ...]
     certificates: tuple[Proof, ...]
     record: tuple[TimelineEntry, ...]
-    """Everything that was said, voice by voice."""
+    """The unmerged timeline, with every statement by every author."""
     left_out: int = 0
-    """Entries of the record that there was no room for."""
+    """Number of timeline entries omitted from ``record`` because of its size limit."""
     served: tuple[Graph, ...] = ()
-    """Good requests of the probe."""
+    """Graphs of the probe's share of successful requests."""
     failing: tuple[Graph, ...] = ()
-    """Failed requests, by the service that was asked."""
+    """Graphs of the share of failed requests, one per called service."""
     runbook: str = ""
-    """Of the user's own, the one that is about it: title and path."""
+    """The title and path of the user's runbook that matches the incident."""
     doubts: tuple[str, ...] = ()
-    """What could not be read, and what is missing for it."""
+    """Warnings about data that could not be read, and what is missing as a result."""
     account: Account | None = None
-    """The same as messages tell it: who was called, what others did, what changed before."""
+    """The incident summary used in notifications: pages, outside actions and preceding changes."""
     meanwhile: tuple[str, ...] = ()
-    """What was wrong elsewhere while it was open, with the incident's key, as far as its cause is known."""
+    """The known causes of concurrent incidents, each with its incident key."""
     log_ends_ms: int = 0
-    """When a copy of the log ends in which it is open; 0 where the log goes on, or has its end."""
+    """The end time of a ledger copy in which the incident is still open. Otherwise 0."""
     log_examples: tuple[LogExample, ...] = ()
-    """The real lines behind the cause, with their stack traces. Empty in what a model receives."""
+    """The real log lines behind the cause, with their stack traces. Empty in what an LLM receives."""
     times_observed: bool = False
     """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
     clock_step_ms: int = 0

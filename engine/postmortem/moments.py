@@ -1,4 +1,4 @@
-"""The record of an incident as a story: voices that say the same become one line (pure)."""
+"""Builds a postmortem's timeline, merging identical statements into one line. No I/O."""
 
 from collections.abc import Iterable, Mapping
 
@@ -28,7 +28,7 @@ from engine.vocabulary import (
 )
 
 TOGETHER_MS = 10_000
-"""Voices that say the same within so long are one line."""
+"""Identical statements within this time are merged into one line."""
 _SAID = {
     "opened": "saw it first: {}",
     "corroborated": "saw it too",
@@ -82,16 +82,16 @@ _SHARED = frozenset(
         "eased",
     }
 )
-"""What several agents say alike."""
+"""The event kinds that several agents report identically."""
 _ANEW = frozenset({"attempt", "undoing", "proposed"})
-"""After which the same words are about something else."""
+"""The event kinds that start a new phase. Statements are not merged across them."""
 
 
 MOST_SIGNS = 2
 
 
 def phrase_of(happening: Happening, incident: Incident, reads: Reads = as_quoted) -> str:
-    """What happened in the words of somebody who tells it; empty where the record says it well."""
+    """Return a readable phrase for an event, or "" if the default timeline text is good enough."""
     operation = happening.operation
     if happening.kind == "open" and happening.incident == incident.key:
         return f"declared an incident, since {len(incident.witnesses)} agents saw it"
@@ -120,7 +120,7 @@ def phrase_of(happening: Happening, incident: Incident, reads: Reads = as_quoted
 
 
 def _person(said: Remarked | Acknowledged) -> str:
-    """Who spoke by way of another tool."""
+    """Return the name of a person who acted through a notification channel, with that channel."""
     return f"{said.person} ({said.way})" if said.way else said.person
 
 
@@ -141,9 +141,9 @@ def _deed(acted: Acted, incident: Incident) -> str:
 def moments_of(
     record: Iterable[TimelineEntry], phrases: Mapping[tuple[int, str, str], str]
 ) -> list[Moment]:
-    """The story of ``record``, which is in the log's order.
+    """Build the merged timeline from ``record``, which is in log order.
 
-    ``phrases`` say some of it better, by entry, kind and speaker.
+    ``phrases`` overrides the text of some entries, by entry number, kind and author.
     """
     found: list[Moment] = []
     shared: dict[str, int] = {}
@@ -180,12 +180,12 @@ def _text(row: TimelineEntry) -> str:
     if row.kind == "assessed" and row.outcome in _VERDICTS:
         return _VERDICTS[row.outcome]
     said = _SAID.get(row.kind)
-    # A verb of ours comes first: what others wrote never begins a cell of a table.
+    # Start with our own verb, so that untrusted text never begins a table cell.
     return said.format(row.text).removesuffix(": ") if said else f"{row.kind}: {row.text}"
 
 
 def who_in_words(who: tuple[str, ...], most: int = 3) -> str:
-    """``detection-1, resolution-1 and 2 more``."""
+    """Format a list of names, as in ``detection-1, resolution-1 and 2 more``."""
     if len(who) <= most:
         return listed(list(who))
     return f"{', '.join(who[: most - 1])} and {len(who) - most + 1} more"

@@ -1,4 +1,4 @@
-"""The incidents of a ledger's file, from now back to the first: listed, told and replayed."""
+"""Lists, describes and replays the incidents in a ledger file."""
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, tzinfo
@@ -37,36 +37,36 @@ from engine.vocabulary import FaultKind
 
 BEFORE_MS = 30_000
 AFTER_MS = 15_000
-"""What is seen around an incident, to compare."""
+"""How much state history to include before and after an incident, for comparison."""
 MAX_LEAD_MS = 120_000
-"""By how much a failed probe may precede an incident that has only times of receipt."""
+"""Maximum time by which a failed probe may precede an incident that has only times of receipt."""
 MAX_FRAMES = 20_000
-"""States of one replay: they share every row that did not change."""
+"""Maximum number of states in one replay. Consecutive states share their unchanged rows."""
 MS = 1_000_000
-"""Nanoseconds."""
+"""Nanoseconds per millisecond."""
 NOW_MS = 1 << 62
-"""Later than any entry."""
+"""A time that is later than any ledger entry."""
 
 
 def zone_at(at_ms: int) -> tzinfo:
-    """This machine's time zone as it was then."""
+    """Return this machine's time zone, with the UTC offset that applied at ``at_ms``."""
     return datetime.fromtimestamp(at_ms / 1_000).astimezone().tzinfo or UTC
 
 
 def ledger_at(place: Path) -> Path:
-    """The ledger of a run's folder, of a drill's, or the file itself."""
+    """Return the ledger file in the data directory or drill directory ``place``, or else ``place`` itself."""
     inside = (RunPaths(place).engine_ledger, place / RunPaths(place).engine_ledger.name)
     return next((path for path in inside if path.is_file()), place)
 
 
 class Past:
-    """Finds, tells and replays the incidents of one ledger."""
+    """Lists, describes and replays the incidents of one ledger."""
 
     def __init__(self, ledger: Path, cache: Path | None = None) -> None:
-        """Look at the ledger in the file ``ledger``; ``cache`` is where the index is kept.
+        """Open the ledger file ``ledger``. ``cache`` is the directory for its index.
 
         Raises:
-            Malformed: it cannot be used; names file and remedy.
+            Malformed: The ledger cannot be used. The message names the file and the fix.
         """
         self.ledger = ledger
         self._fold = LedgerFold(ledger)
@@ -74,22 +74,22 @@ class Past:
 
     @cached_property
     def fleet(self) -> Manifest:
-        """The fleet that the log is about by now."""
+        """The fleet in the ledger's newest epoch."""
         founding, charters = self._fold.manifest, RunPaths(root_of(self.ledger)).charters
         return fleet_in_force(charters, self._fold.genesis, founding, Ed25519Verifier())
 
     @property
     def began_ms(self) -> int:
-        """When the first entry was ordered; 0 while there is none.
+        """The time of the first ledger entry, or 0 if there is none.
 
         Raises:
-            Malformed: the ledger is damaged.
+            Malformed: The ledger is damaged.
         """
         return next((received_ms for *_, received_ms in self._fold.entries(1, 1)), 0)
 
     @property
     def is_copy(self) -> bool:
-        """Whether nobody writes on: an engine has its ledger in a folder of its own, a drill leaves a copy."""
+        """Whether the ledger is a static copy, such as a drill's. A live ledger is in the engine's subdirectory."""
         ledger = self.ledger.resolve()
         return root_of(ledger) == ledger.parent
 
@@ -98,7 +98,7 @@ class Past:
         self._index.close()
 
     def all(self, progress: Callable[[str], None] = lambda _: None) -> Sequence[PastIncident]:
-        """Every incident up to now, the newest first."""
+        """Return all incidents, newest first."""
         self._index.catch_up(progress)
         beside, rows = self._beside(), self._index.all()
         if self._fold.genesis.probe:
@@ -127,15 +127,15 @@ class Past:
 
     @property
     def failed(self) -> Sequence[Bad] | None:
-        """From when to when the promise to users was broken; None where the ledger has no word of a probe."""
+        """The periods in which the SLO was violated, or None if the ledger has no probe reports."""
         colours = self._index.colours()
         return bad_spans(colours) if colours else None
 
     def postmortem(self, key: str) -> Postmortem:
-        """The whole story of one.
+        """Build the postmortem of the incident ``key``.
 
         Raises:
-            Malformed: there is none of that name, or the ledger is damaged.
+            Malformed: There is no such incident, or the ledger is damaged.
         """
         self._index.catch_up()
         replay, last = self._index.before(key)
@@ -172,7 +172,7 @@ class Past:
         """Return what the agents' probes found during an incident that ``all`` has listed.
 
         Raises:
-            Malformed: there is none of that name.
+            Malformed: There is no such incident.
         """
         found = self._index.incident(key)
         row, hold_ms = found.row, self._fold.manifest.objective.hold_ms
@@ -180,19 +180,19 @@ class Past:
         return probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
 
     def story(self, key: str, width: int = WIDTH) -> str:
-        """The same as plain text in lines of ``width``, by the clock of this machine.
+        """Return the postmortem of ``key`` as plain text wrapped to ``width``, in local time.
 
         Raises:
-            Malformed: there is none of that name, or the ledger is damaged.
+            Malformed: There is no such incident, or the ledger is damaged.
         """
         told = with_log_examples(self.postmortem(key), self._fold.path)
         return write(told, Format.TEXT, zone_at(told.began_ms), width=width)
 
     def replay(self, key: str) -> Recording:
-        """What screens showed of one, moment by moment, from shortly before it until it was closed.
+        """Return a recording of the UI states from shortly before an incident until it was closed.
 
         Raises:
-            Malformed: there is none of that name, or the ledger is damaged.
+            Malformed: There is no such incident, or the ledger is damaged.
         """
         self._index.catch_up()
         found = self._index.incident(key)
@@ -225,7 +225,10 @@ class Past:
 
 
 def _as_heard(row: PastIncident, beside: Beside | None) -> PastIncident:
-    """``row`` as messages have told it: with its alert's own name, and what its log line said when it was whole."""
+    """Return ``row`` with the title that notifications used.
+
+    That title has the alert's real name, or the cause read from the full log line.
+    """
     if beside is None:
         return row
     over = bool(row.closed_ms)

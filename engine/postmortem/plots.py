@@ -1,4 +1,4 @@
-"""Shares over time as an SVG picture that needs nothing else, and as a line of text (pure)."""
+"""Draws percentages over time as a self-contained SVG image or as a text sparkline. No I/O."""
 
 from collections.abc import Callable
 from html import escape
@@ -8,7 +8,7 @@ from engine.postmortem.blocks import Line, Plot
 WIDTH, HEIGHT = 720, 190
 LEFT, RIGHT, TOP, BOTTOM = 44, 12, 30, 34
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7")
-"""Okabe and Ito's: told apart by colour-blind eyes too, and in print by their order in the legend."""
+"""The Okabe-Ito palette, which is safe for colour blindness. In print, the legend's order identifies the lines."""
 _DASHES = ("", "6 3", "2 3", "8 3 2 3")
 _BARS = "▁▂▃▄▅▆▇█"
 TICKS = 6
@@ -16,7 +16,7 @@ MOST_BARS = 60
 
 
 def svg(plot: Plot) -> str:
-    """A picture of ``plot``, to be put into a page."""
+    """Return ``plot`` as an inline SVG element."""
     times = [at_ms for line in plot.lines for at_ms, _ in line.points]
     if not times:
         return ""
@@ -36,7 +36,7 @@ def svg(plot: Plot) -> str:
     parts = [head, *(_level(permille, y(permille)) for permille in (0, 500, 1_000))]
     parts += _axis(first_ms, last_ms, plot.marks[0][0] if plot.marks else first_ms, x)
     for place, (at_ms, name) in enumerate(plot.marks):
-        # Names that lie close together stand on two lines.
+        # Alternate labels between two rows, so that close ones do not overlap.
         parts.append(
             f'<line x1="{x(at_ms)}" x2="{x(at_ms)}" y1="{TOP}" y2="{HEIGHT - BOTTOM}" stroke="#57606A" stroke-dasharray="3 3"/>'
             f'<text x="{x(at_ms) + 3}" y="{11 + 12 * (place % 2)}" fill="#24292F">{escape(name)}</text>'
@@ -58,7 +58,7 @@ def _level(permille: int, at: float) -> str:
 
 
 def _axis(first_ms: int, last_ms: int, zero_ms: int, x: Callable[[int], float]) -> list[str]:
-    """Seconds from the first mark on."""
+    """Return the labels of the time axis, in seconds or minutes relative to the first mark."""
     step_s = next(
         (it for it in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1_800, 3_600) if (last_ms - first_ms) / 1_000 / it <= 2 * TICKS),
         7_200,
@@ -88,7 +88,7 @@ def _legend(lines: tuple[Line, ...]) -> list[str]:
 
 
 def bars(line: Line) -> str:
-    """``███▂▁▃███``: a bar a second, or for more where there are many."""
+    """Return a sparkline such as ``███▂▁▃███``, with one bar per second or, for long series, per group."""
     values = [permille for _, permille in line.points]
     size = -(-len(values) // MOST_BARS) or 1
     groups = [values[start : start + size] for start in range(0, len(values), size)]

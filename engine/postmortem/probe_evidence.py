@@ -11,19 +11,19 @@ from engine.postmortem.impact import Bad, Colour, bad_spans, during
 from engine.vocabulary import ProbeRun
 
 MAX_GAP_MS = 30_000
-"""A longer part of an incident without a probe counts as a period without data."""
+"""Maximum gap between probes. A longer gap counts as a period without data."""
 SLACK_MS = 500
-"""Agents apply the opening entry at slightly different moments."""
+"""Tolerance, because agents apply the opening entry at slightly different times."""
 
 Summaries = Mapping[str, Sequence[ProbeRun]]
-"""By agent, the runs of its ``ProbeSummary`` for one incident."""
+"""Each agent's probe runs for one incident, from its ``ProbeSummary``."""
 
 
 class ProbeEvidence(NamedTuple):
     """What the probes of the user-facing URLs found during one incident."""
 
     bad: tuple[Bad, ...] = ()
-    """The periods in which they failed."""
+    """The periods in which the probes failed."""
     succeeded: int = 0
     failed: int = 0
     is_complete: bool = False
@@ -56,7 +56,7 @@ def probe_evidence(
     succeeded = _total(good, f)
     is_complete = bool(succeeded) and not bad and not any(failing)
     if is_complete:
-        # Without the f agents that cover the most: their probes may be invented.
+        # Ignore the f agents with the best coverage, whose probes may be invented.
         trusted = sorted(good, key=lambda runs: sum(map(_length_ms, runs)))[: len(good) - f]
         moments = [closed_ms - age for runs in trusted for it in runs for age in _ages(it)]
         is_complete = covers(moments, opened_ms, closed_ms, MAX_GAP_MS)
@@ -75,14 +75,14 @@ def _length_ms(run: ProbeRun) -> int:
 
 
 def _ages(run: ProbeRun) -> Iterable[int]:
-    """Return ages that stand for the probes of a run, which are evenly spaced."""
+    """Return representative ages for the probes of a run, which are evenly spaced."""
     length_ms = run.first_age_ms - run.last_age_ms
     gaps = max(1, min(run.count - 1, 1 + 2 * length_ms // MAX_GAP_MS))
     return (run.last_age_ms + length_ms * place // gaps for place in range(gaps + 1))
 
 
 def _total(runs_by_agent: Iterable[Sequence[ProbeRun]], f: int) -> int:
-    """Add up the probes. The f highest counts are cut to the next one, which is a correct agent's."""
+    """Sum the agents' probe counts, capping the f highest at the next one, which a correct agent reached."""
     counts = sorted((sum(it.count for it in runs) for runs in runs_by_agent), reverse=True)
     return sum(min(it, counts[f]) for it in counts)
 

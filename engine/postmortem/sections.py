@@ -1,4 +1,4 @@
-"""A postmortem as the sections of a document, each under the name that templates use (pure)."""
+"""Turns a postmortem into document sections, keyed by the names that templates use. No I/O."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -25,23 +25,23 @@ from engine.postmortem.wording import listed, span_in_words, why
 from engine.stream.past import NOTHING_DONE
 
 Clock = Callable[[int], str]
-"""Time of day in words."""
+"""A function that formats a timestamp as a time of day."""
 
 
 MOST_COMMITS = 10
-"""Of a release that are named."""
+"""Maximum number of commits listed for one release."""
 
 
 class Sections:
-    """Puts one postmortem into words, with the clock of a time zone."""
+    """Builds the texts and blocks of one postmortem, with times in a given time zone."""
 
     def __init__(self, told: Postmortem, zone: tzinfo = UTC) -> None:
-        """Tell ``told`` by the clock of ``zone``."""
+        """Describe the postmortem ``told``, with times in ``zone``."""
         self._told = told
         self._zone = zone
 
     def texts(self) -> dict[str, str]:
-        """What is said in a few words, by name."""
+        """Return the short, inline template values, by name."""
         told, times = self._told, self._told.times
         cause = told.cause.suspect
         return {
@@ -62,7 +62,7 @@ class Sections:
         }
 
     def blocks(self) -> dict[str, tuple[Block, ...]]:
-        """What takes more room, by name."""
+        """Return the multi-line template sections, by name."""
         return {
             "account": (account_table(self._told, self._at),),
             "next": (next_steps(self._told, self._at),),
@@ -83,7 +83,7 @@ class Sections:
     def _moment(self, at_ms: int) -> str:
         return f"{self._at(at_ms)}.{at_ms % 1_000 // 100}"
 
-    # --- what and how bad -----------------------------------------------------------------------
+    # --- Facts and impact -------------------------------------------------------------------------
 
     def _facts(self) -> Table:
         told, said = self._told, self.texts()
@@ -102,7 +102,7 @@ class Sections:
         return Table((), tuple((name, text) for name, text in rows if text))
 
     def _around(self) -> Iterator[tuple[str, str]]:
-        """What changed before, and who was called."""
+        """Yield table rows for the preceding changes, the pages sent and their acknowledgements."""
         account = self._told.account
         if account is None:
             return
@@ -147,7 +147,7 @@ class Sections:
             how = f"The SLO probe measured this with requests of its own{worst}."
             if felt.by_page:
                 how = "The agents measured this: they ask as users do."
-            # Of what goes on, the log knows the time up to its newest entry.
+            # For an ongoing failure, the duration is known only up to the newest entry.
             least = "" if all(end_ms for _, end_ms in felt.bad) else "at least "
             yield Paragraph(
                 f"For users {promised(felt.subject)} failed for {least}{span_in_words(felt.bad_ms)}, {listed(spans)}{more}. {how}"
@@ -185,7 +185,7 @@ class Sections:
                 marks.append((noticed_ms + times.decide_ms + times.mend_ms, "mended"))
         return tuple(marks)
 
-    # --- why ------------------------------------------------------------------------------------
+    # --- Cause ------------------------------------------------------------------------------------
 
     def _cause(self) -> Iterator[Block]:
         cause = self._told.cause
@@ -215,7 +215,7 @@ class Sections:
                 tuple((f"{it.key}, {it.status}: {it.repair or NOTHING_DONE}", "") for it in alike)
             )
 
-    # --- who did what ---------------------------------------------------------------------------
+    # --- Timeline and attempts --------------------------------------------------------------------
 
     def _timeline(self) -> Table:
         began_ms = self._told.began_ms
@@ -244,7 +244,7 @@ class Sections:
             return Paragraph("The swarm had no plan, so it tried nothing.")
         return Table(("attempt", "plan", "risk", "agents", "certificate", "outcome"), tuple(rows))
 
-    # --- proof ----------------------------------------------------------------------------------
+    # --- Proof ------------------------------------------------------------------------------------
 
     def _proof(self) -> Iterator[Block]:
         told = self._told
@@ -285,7 +285,7 @@ class Sections:
 
 
 def certificate_file(certificate: msgspec.Struct) -> str:
-    """A certificate as ``main.py verify`` reads it from a file."""
+    """Return a certificate as the JSON file content that ``main.py verify`` reads."""
     return json.dumps(json.loads(msgspec.json.encode(certificate)), indent=2) + "\n"
 
 
@@ -310,6 +310,6 @@ def _strength(reason: Reason) -> str:
 
 
 def _against(suspect: Suspect) -> str:
-    """The reason that weighed most against somebody; the only one that tells two suspects apart."""
+    """Return the strongest evidence against a suspect, which is what sets it apart from the cause."""
     against = [it for it in suspect.reasons if it.weight < 0]
     return min(against, key=lambda it: it.weight).text if against else "another explains more"

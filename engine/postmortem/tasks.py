@@ -1,4 +1,4 @@
-"""What is left to do after an incident, as far as the ledger gives it away (pure)."""
+"""Derives a postmortem's action items from the ledger. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -11,9 +11,9 @@ from engine.telemetry.known_causes import CAUSES
 from engine.vocabulary import FaultKind, RollBack
 
 REPLACE = "main.py agent replace"
-"""Gives an agent that has lied a new key."""
+"""The command that gives a Byzantine agent a new key."""
 SLOW_TO_NOTICE_MS = 60_000
-"""What takes longer to be noticed is worth another alarm."""
+"""If detection took at least this long, an action item suggests better alerting."""
 _MEND = {
     FaultKind.CRASH: "Find out why {} crashed, and keep it from happening again.",
     FaultKind.HANG: "Find out what {} was waiting for when it stopped answering.",
@@ -43,10 +43,11 @@ def tasks_of(
     meanwhile: Sequence[str] = (),
     is_frozen: bool = False,
 ) -> Iterator[Task]:
-    """Everything that follows from how it went: what ends it, then the cause.
+    """Yield the action items for an incident: first what unblocks it, then the follow-ups on its cause.
 
-    ``is_sure`` says that the suspect is the cause, ``told`` what its log says is wrong, ``meanwhile`` what
-    was wrong elsewhere. ``liars`` are agents that the log proves to have lied, and that have no new key yet.
+    ``is_sure`` means that the suspect is the cause. ``told`` is the ID of the cause found in the
+    log. ``meanwhile`` describes concurrent incidents. ``liars`` lists the agents that are proven
+    Byzantine and have no new key yet.
     """
     if is_frozen:
         yield Task(text="Let automation go on, or mend it yourself.", command="main.py thaw")
@@ -56,7 +57,7 @@ def tasks_of(
         known = CAUSES.get(told)
         exactly = f"{sentence(suspect.service)}: {known.remedy}." if known is not None else ""
         if exactly and incident.status.is_closed:
-            # Somebody may have done so, and need not have written it down.
+            # Somebody may already have done this without recording it.
             exactly = f"{exactly} If that is done, keep it from coming back."
         yield Task(text=exactly or _MEND[suspect.kind].format(suspect.service))
     elif suspect is None and meanwhile:

@@ -1,4 +1,4 @@
-"""Makes a postmortem of what was gathered from the log and seen by the engine (pure)."""
+"""Builds a postmortem from an incident's log entries and the engine's state history. No I/O."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice, pairwise
@@ -44,11 +44,11 @@ from engine.vocabulary import Hypothesis, IncidentKey, OutcomeKind, SignalKind, 
 
 MAX_SIGNS = 6
 DUE_MS = 7 * 86_400_000
-"""After an incident its tasks are proposed to be done within a week."""
+"""Action items are proposed to be due one week after the incident closes."""
 MAX_ALIKE = 20
 MAX_MEANWHILE = 3
 MAX_SPANS = 4
-"""In which the promise was broken; of more, the timeline has the first and the last."""
+"""Maximum number of failure periods in the timeline. If there are more, it shows the first and the last."""
 
 
 def tell(
@@ -58,14 +58,14 @@ def tell(
     doubts: Sequence[str] = (),
     probes: ProbeEvidence = NO_EVIDENCE,
 ) -> Postmortem:
-    """The whole story.
+    """Build the postmortem of one incident.
 
     Args:
-        gathered: what the log says of the incident.
-        colours: what the SLO probe found, from long before it on.
-        seen: what the engine saw meanwhile, as far as it was kept.
-        doubts: what could not be read.
-        probes: what the agents recorded of their probes.
+        gathered: What the log records about the incident.
+        colours: The SLO probe's state changes, including those long before the incident.
+        seen: The engine's state history during the incident, as far as it is retained.
+        doubts: Warnings about data that could not be read.
+        probes: The agents' recorded probe results.
     """
     incident = gathered.incident
     assert incident is not None, "an incident that the log does not have cannot be told"
@@ -122,7 +122,7 @@ def tell(
 
 
 def _meanwhile(gathered: Gathering) -> Iterator[str]:
-    """``mariadb crashed (shop/mariadb#1)``, for each other incident whose cause is known."""
+    """Yield a text such as ``mariadb crashed (shop/mariadb#1)`` per concurrent incident with a known cause."""
     for key in (*gathered.before, *gathered.meanwhile):
         other = gathered.council.incidents.get(IncidentKey(key))
         suspects = suspects_of(other, gathered.council) if other is not None else ()
@@ -130,7 +130,7 @@ def _meanwhile(gathered: Gathering) -> Iterator[str]:
             yield f"{broke(best, over=True)} ({key})"
 
 
-# --- what users felt, and for how long ------------------------------------------------------------
+# --- User impact and durations --------------------------------------------------------------------
 
 
 def _impact(
@@ -142,7 +142,7 @@ def _impact(
     probes: ProbeEvidence,
 ) -> Impact:
     seen_by_agents = (it for found in incident.witnesses.values() for it in found)
-    # Several agents see the same signal: the first word on each is enough.
+    # Several agents report the same signal. Keep the first report of each.
     by_signal = {it.signal: it for it in reversed([*incident.anomalies, *seen_by_agents])}
     signs = [sign_in_words(it) for it in reversed(by_signal.values())]
     by_page = not gathered.council.genesis.probe
@@ -156,7 +156,7 @@ def _impact(
     if probes.bad and not (bad and is_recorded):
         bad = probes.bad
     if before:
-        # What had failed before this incident began was another's doing.
+        # Failures before this incident opened belong to the earlier incident.
         bad = tuple(
             (max(since_ms, opened_ms), end_ms)
             for since_ms, end_ms in bad
@@ -212,7 +212,10 @@ def _evidence_of_no_impact(
 def _may_hurt(
     gathered: Gathering, others: Iterable[str], seen: Sequence[ScreenState]
 ) -> tuple[str, ...]:
-    """Those of the ``others`` that may be why users failed: where a page tells of them, who is needed for it."""
+    """Return the incidents among ``others`` that may have caused the user impact.
+
+    If the agents probe a URL, these are the incidents of services that the URL depends on.
+    """
     pages = {row.callee for state in seen for row in state.links.values() if row.health}
     if not pages or gathered.council.genesis.probe:
         return tuple(others)
@@ -229,12 +232,12 @@ def _times(
     has_helped: bool,
     is_alone: bool,
 ) -> Times:
-    # Only a failure from before it was opened says how long nobody noticed. While another incident was open,
-    # nobody can say whose the first failed request was.
+    # The time to notice needs a failure from before the incident opened. It is unknown if another
+    # incident was open, because the first failed request cannot be attributed then.
     notice_ms = (gathered.opened_ms - began_ms or None) if felt.bad and is_alone else None
     served_ms = felt.bad[-1][1] if felt.bad else gathered.closed_ms
     if served_ms:
-        # Where only some requests fail, the probe may find none of them before the repair.
+        # If only some requests fail, the probe may see no failure right before the fix.
         served_ms = max(served_ms, gathered.acted_ms)
     mending = [it.number for it in incident.attempts if done_by(it)]
     decided_ms = gathered.decided_ms.get(mending[-1]) if mending else None
@@ -248,7 +251,7 @@ def _times(
 
 
 def _timeline(gathered: Gathering, felt: Impact) -> list[Moment]:
-    """The story of the log, with what the probe measured between."""
+    """Return the timeline of log events, with the probe's measurements merged in."""
     measured = []
     shown = felt.bad if len(felt.bad) <= MAX_SPANS else (felt.bad[0], felt.bad[-1])
     for place, (since_ms, end_ms) in enumerate(shown):
@@ -267,7 +270,7 @@ def _timeline(gathered: Gathering, felt: Impact) -> list[Moment]:
     return sorted(moments, key=lambda it: it.at_ms)
 
 
-# --- why ------------------------------------------------------------------------------------------
+# --- Cause ----------------------------------------------------------------------------------------
 
 
 def _cause(incident: Incident, gathered: Gathering) -> Cause:
@@ -321,7 +324,7 @@ def _suspect(hypothesis: Hypothesis, gathered: Gathering) -> Suspect:
 
 
 def _alike(gathered: Gathering, suspect: Suspect | None) -> list[Alike]:
-    """Earlier incidents with the same suspect, the oldest first."""
+    """Return the earlier incidents with the same suspect, oldest first."""
     if suspect is None:
         return []
     found = [
@@ -337,7 +340,7 @@ def _alike(gathered: Gathering, suspect: Suspect | None) -> list[Alike]:
     return found[-MAX_ALIKE:]
 
 
-# --- what was tried -------------------------------------------------------------------------------
+# --- Fix attempts ---------------------------------------------------------------------------------
 
 
 def _tries(gathered: Gathering, incident: Incident, account: Account) -> list[Try]:

@@ -1,4 +1,4 @@
-"""A postmortem as a whole document: by the template of ours, or by one of the user's own (pure)."""
+"""Renders a postmortem as a document, with the built-in template or the user's own. No I/O."""
 
 import textwrap
 from collections.abc import Callable, Iterable
@@ -16,7 +16,7 @@ from engine.postmortem.sections import Sections
 
 
 class Format(StrEnum):
-    """What a document is written in."""
+    """The output format of a document."""
 
     TEXT = "text"
     MARKDOWN = "md"
@@ -148,17 +148,17 @@ def write(
     template: str | None = None,
     width: int = as_text.WIDTH,
 ) -> str:
-    """``told`` as a document.
+    """Render a postmortem as a document.
 
     Args:
-        told: the story.
-        form: what it is written in.
-        zone: whose clock it goes by.
-        template: takes the place of ours.
-        width: of a line of plain text.
+        told: The postmortem.
+        form: The output format.
+        zone: The time zone for all times.
+        template: A template to use instead of the built-in one.
+        width: The line width for plain text.
 
     Raises:
-        Malformed: ``template`` has a name that does not exist, or a dollar sign that begins none.
+        Malformed: ``template`` has an unknown placeholder or a stray dollar sign.
     """
     standard, text, render = _WRITERS[form]
     sections = Sections(told, zone)
@@ -177,7 +177,7 @@ def write(
 
 
 MAX_DOCUMENT = 64 << 20
-"""Characters of a document: a template may ask for everything as often as it likes, but not for gigabytes."""
+"""Maximum size of a document in characters. It stops a template from repeating sections into gigabytes."""
 
 
 def _filled(template: str, values: dict[str, str]) -> str:

@@ -1,4 +1,4 @@
-"""What broke and what was done about it, in words for people who were not there (pure)."""
+"""Describes failures, evidence and actions for readers who were not involved. No I/O."""
 
 from engine.account import model as account
 from engine.account.deeds import done_by as done_by
@@ -12,23 +12,23 @@ from engine.vocabulary import Anomaly, Evidence, FaultKind, Repair, SignalKind
 
 
 def broke_in_words(service: str, kind: FaultKind, told: str = "") -> str:
-    """``payments crashed``; ``told`` is what a log line says is wrong."""
+    """Describe a failure, as in ``payments crashed``. ``told`` is the ID of the cause found in the log."""
     return broke(account.Cause(service, kind, told=told), over=True)
 
 
 def deed_in_words(action: Repair) -> str:
-    """What was done, as one tells it afterwards: ``restarted payments``."""
+    """Describe an action in the past tense, as in ``restarted payments``."""
     return deed(action)
 
 
 def deeds_in_words(incident: Incident) -> str:
-    """All that the swarm carried out in an incident, in order; empty for nothing."""
+    """List all actions that the swarm executed in an incident, in order. Return "" if there were none."""
     deeds = [deed(it) for attempt in incident.attempts for it in done_by(attempt)]
     return listed(list(dict.fromkeys(deeds)))
 
 
 def sign_in_words(anomaly: Anomaly) -> str:
-    """What an agent saw, for somebody who does not know our signals."""
+    """Describe an anomaly without using internal signal names."""
     return sign(anomaly)
 
 
@@ -48,7 +48,10 @@ _REASONS = {
 
 
 def why(cause: Cause) -> str:
-    """``Payments crashed (98 % sure)``, or that nobody is sure; there has to be a suspect."""
+    """Describe the cause, as in ``Payments crashed (98 % sure)``, or say that it is uncertain.
+
+    ``cause`` must have a suspect.
+    """
     assert cause.suspect is not None, "of nobody there is nothing to say"
     text, percent = cause.suspect.text, f"{100 * cause.suspect.probability:.0f} %"
     if cause.is_sure:
@@ -57,14 +60,14 @@ def why(cause: Cause) -> str:
 
 
 def reason_in_words(evidence: Evidence) -> str:
-    """Why somebody was suspected, or was not: the call that failed, the log line's template."""
+    """Describe one piece of evidence for or against a suspect, such as a failed call or a log template."""
     earlier = incident_in(evidence)
     if earlier:
         return f"it was like {earlier}, where that was the cause"
     signal = evidence.signal
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     if signal.kind is SignalKind.TRAFFIC and not signal.caller:
-        # Also where nobody counts requests: the figures of a process stop when it ends.
+        # This also fires without request metrics, because a process's metrics stop when it exits.
         return f"the figures of {signal.service} changed or stopped"
     otherwise = "{service} used more {kind} than usual"
     words = _REASONS.get(signal.kind, otherwise).format(
@@ -74,5 +77,5 @@ def reason_in_words(evidence: Evidence) -> str:
 
 
 def span_in_words(ms: int) -> str:
-    """``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
+    """Format a duration, as in ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min`` or ``2 d 4 h``."""
     return span(ms)

@@ -1,7 +1,8 @@
-"""What screens see of the engine (pure): the council's fold, telemetry, probe and swarm as rows.
+"""Builds the views that UI clients show, from the state machine, telemetry, probe and swarm. No I/O.
 
-``state.Projection`` puts it together; ``story`` keeps timelines, ``fleet``, ``swarm`` and
-``incident`` make rows, ``probe`` keeps the SLO's history.
+``engine.projection.state`` combines the parts. ``engine.projection.story`` keeps the timelines, and
+``engine.projection.probe`` keeps the SLO history. ``engine.projection.fleet``,
+``engine.projection.swarm`` and ``engine.projection.incident`` build the rows.
 """
 
 from engine.projection.operation_text import describe

@@ -1,7 +1,7 @@
-"""Accounts of incidents as the engine tells people: no agent alone can choose a word of them (pure).
+"""Builds the incident summaries for notifications, so that no single agent controls any text. No I/O.
 
-Services are those of the manifest, signs those that f+1 agents named, lines and alerts only what the engine has
-heard itself.
+Service names come from the manifest. Anomalies must have been reported by f + 1 agents. Log lines
+and alerts are included only if the engine received them itself.
 """
 
 from collections import Counter
@@ -37,13 +37,13 @@ from engine.vocabulary import (
 
 MOST_SIGNS = 2
 MOST_ENDED = 16
-"""Incidents of which it is told how they ended: more are never open at once."""
+"""Maximum number of closed incidents whose outcome is reported. No more than this are ever open at once."""
 
 
 def ended(
     council: Council, timelines: Story | None = None, feelings: Feelings | None = None
 ) -> tuple[Ended, ...]:
-    """How the newest incidents ended; ``timelines`` know when, and what people wrote."""
+    """Return the outcomes of the most recently closed incidents. ``timelines`` supplies times and notes."""
     closed = [it for it in council.incidents.values() if it.status.is_closed]
     newest = sorted(closed, key=lambda it: it.closed_at)[-MOST_ENDED:]
     return tuple(_ended(it, council, timelines, feelings) for it in newest)
@@ -72,7 +72,7 @@ def _ended(
         taken_over_by=taken_over_in(timeline),
         was_handed_over=was_handed_over_in(timeline),
     )
-    # Of what agents quote only what the engine itself had heard while it was open.
+    # Use a log line that agents quote only if the engine saw it too while the incident was open.
     account = account_of(incident, council, seen, lambda it: read.get(it.template))
     return Ended(key, story(account), headline(account), left_to_do(account), account.ended_ms)
 
@@ -84,7 +84,7 @@ def told(
     opened_ms: Mapping[IncidentKey, int],
     feelings: Feelings | None,
 ) -> Account:
-    """The account of an open incident, of which no agent alone has chosen a word."""
+    """Return the summary of an open incident. No single agent controls any of its text."""
     felt = _felt(incident, council, feelings)
     before = feelings.told.get(incident.key) if feelings is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
@@ -110,16 +110,16 @@ def told(
 
 
 def _since_ms(opened_ms: int, felt: Felt, before: Account | None) -> int:
-    """When it began: users may have felt it before anybody could say that it is an incident.
+    """Return the incident's start time. User impact may begin before the incident is opened.
 
-    What was told ``before`` stands, also where another incident may be the reason by now.
+    The start in the earlier summary ``before`` is kept, even if another incident may now explain that impact.
     """
     told_ms = before.since_ms if before is not None else 0
     return min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
 
 
 def _is_shared(incident: Incident, council: Council) -> bool:
-    """Whether another incident may be why users suffer."""
+    """Check whether another open incident may be the cause of the user impact."""
     others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     is_about_users = incident.subject == council.manifest.objective.subject
     return not is_about_users and any(it.key != incident.key for it in others)
@@ -133,7 +133,7 @@ def _felt_in_all(incident: Incident, council: Council, feelings: Feelings | None
 
 
 def _felt(incident: Incident, council: Council, feelings: Feelings | None) -> Felt:
-    """What users feel of it now, where no other incident may be the reason."""
+    """Return the incident's current user impact, or none if another incident may be its cause."""
     subject = council.manifest.objective.subject
     if _is_shared(incident, council):
         return Felt()
@@ -146,7 +146,7 @@ def _felt(incident: Incident, council: Council, feelings: Feelings | None) -> Fe
 def _alerts(
     incident: Incident, council: Council, window: SlidingWindow | None
 ) -> tuple[Alert, ...]:
-    """The alerts by which f+1 agents know of ``incident``."""
+    """Return the alerts that f + 1 agents cited for ``incident``."""
     case = council.cases.get(incident.key)
     if window is None:
         return ()
@@ -166,7 +166,7 @@ def _alerts(
 
 
 def agreed_signs(incident: Incident, council: Council) -> Sequence[Anomaly]:
-    """What f+1 witnesses saw alike, the surest first, as one of them measured it."""
+    """Return the anomalies that f + 1 agents reported, most likely first, each with one agent's values."""
     known = {spec.name for spec in council.manifest.service}
     callers = {call.caller for call in council.manifest.call} | known | {""}
     voices = Counter(
@@ -179,7 +179,7 @@ def agreed_signs(incident: Incident, council: Council) -> Sequence[Anomaly]:
             named = signal.service in known and signal.caller in callers
             if named and voices[signal] > council.genesis.f:
                 found.setdefault(signal, []).append(it)
-    # Of what they measured, the middle.
+    # Use the median of the agents' measurements.
     middle = [
         sorted(them, key=lambda it: it.observed_permille)[len(them) // 2] for them in found.values()
     ]
@@ -187,9 +187,9 @@ def agreed_signs(incident: Incident, council: Council) -> Sequence[Anomaly]:
 
 
 def read_line(window: SlidingWindow | None, evidence: Evidence) -> str | None:
-    """What a quoted line tells, as the engine itself has read it; None where it has not heard the same.
+    """Return the cause that the engine itself read from a quoted log line, or None if it has not seen it.
 
-    A template has lost what varied, and with it perhaps which disk is full.
+    The quoted template lacks the variable parts, such as which disk is full.
     """
     if window is None:
         return None

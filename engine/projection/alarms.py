@@ -1,7 +1,7 @@
-"""Alarms: what people must be told, as typed values (pure).
+"""Builds the alarms that need a person's attention. No I/O.
 
-An incident that the swarm cannot end, a swarm that cannot look any more, more liars than it can bear.
-How they reach people is ``engine.teller``'s.
+They cover incidents that the swarm cannot resolve, a swarm that can no longer monitor, and more
+Byzantine agents than consensus tolerates. ``engine.teller`` delivers them.
 """
 
 import shlex
@@ -51,7 +51,7 @@ FROZEN, THAW = (
     "mend it yourself: the swarm repairs nothing until main.py thaw",
 )
 MAX_CALLED = 6
-"""Services that are named as the next to look at."""
+"""Maximum number of dependencies that an alarm suggests checking next."""
 
 
 def handed_over(
@@ -60,9 +60,9 @@ def handed_over(
     now_ms: int = 0,
     resources: Mapping[str, Binding] = NOTHING,
 ) -> list[Alarm]:
-    """The incidents that wait for people now, with what ``window`` tells of their causes (pure).
+    """Return alarms for the incidents that need a person now, with details on the cause from ``window``.
 
-    ``resources`` tell what exactly the swarm would run where it may only observe.
+    ``resources`` supplies the exact commands that the swarm would run if it may only observe.
     """
     alarms = []
     is_own = window is not None and not window.awaits_all
@@ -71,7 +71,7 @@ def handed_over(
             why, remedy = "the swarm may only observe here", would_do(incident, council, resources)
             alarms.append(_with_plan(incident, "handed-over", why, f"it {remedy}"))
         if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own and not council.frozen:
-            # Nobody sits before a screen all night.
+            # Page for the approval, since nobody watches the console all night.
             remedy = (
                 f"it {would_do(incident, council, resources)}; approve with a in: main.py console"
             )
@@ -101,9 +101,9 @@ def handed_over(
 
 
 def while_frozen(council: Council, well: Collection[str] = ()) -> list[Alarm]:
-    """The incidents that a freeze keeps the swarm from: nobody mends them unless people are told.
+    """Return alarms for the incidents that a freeze keeps the swarm from fixing.
 
-    Nobody is woken for those whose users are ``well`` again.
+    Incidents in ``well``, whose users are no longer affected, get no alarm.
     """
     return [
         msgspec.structs.replace(
@@ -115,20 +115,23 @@ def while_frozen(council: Council, well: Collection[str] = ()) -> list[Alarm]:
 
 
 def _is_left_by_freeze(incident: Incident, council: Council) -> bool:
-    """Whether the swarm has looked for its cause and can do no more; what it has repaired it watches on."""
+    """Check whether an incident is diagnosed and the freeze blocks the next step.
+
+    An incident whose fix is being verified is not blocked.
+    """
     if incident.last_diagnosis is None and len(incident.attempts) < 2:
         return False
-    # Also where it may only observe: what it would do is told no sooner than the thaw.
+    # This includes observe mode, where the suggested fix is reported only after the unfreeze.
     return is_stopped_by_freeze(incident, council) and council.worked_on(incident) is None
 
 
 def _planned(incident: Incident) -> int:
-    """Attempts in which there was a plan: the others pass at once where only people can mend it."""
+    """Count the attempts that had a plan. The others end at once if only a person can fix the failure."""
     return sum(bool(it.proposals) for it in incident.attempts)
 
 
 def _suspected(incident: Incident) -> Hypothesis | None:
-    """What was suspected last, though nothing may be left of it since a repair was tried in vain."""
+    """Return the most recent top hypothesis, even if a failed fix has since ruled it out."""
     said = [it for attempt in incident.attempts for it in attempt.diagnoses.values()]
     return next((it.hypotheses[0] for it in reversed(said) if it.hypotheses), None)
 
@@ -136,7 +139,7 @@ def _suspected(incident: Incident) -> Hypothesis | None:
 def _with_plan(
     incident: Incident, kind: Literal["handed-over", "asks"], why: str, remedy: str
 ) -> Alarm:
-    """What the swarm would do, for people to do it or to allow it; once for each attempt."""
+    """Return an alarm with the swarm's plan, for a person to run or approve. Its ID is unique per attempt."""
     alarm = Alarm(
         id=f"{incident.key} {kind} {incident.attempt.number}",
         kind=kind,
@@ -158,7 +161,7 @@ def _with_plan(
 
 
 def _tried(alarm: Alarm, incident: Incident, best: Hypothesis, council: Council) -> Alarm:
-    """The alarm with what was done in vain, and where to look next."""
+    """Add the fixes that did not help, and where to look next, to ``alarm``."""
     done = [
         action_in_words(action)
         for attempt in incident.attempts
@@ -186,7 +189,7 @@ def _about(
     why_not: str,
     resources: Mapping[str, Binding],
 ) -> Alarm:
-    """The alarm with what was suspected most, and what people have to do about it."""
+    """Add the top suspect ``best``, and what a person should do about it, to ``alarm``."""
     alarm = msgspec.structs.replace(
         alarm,
         service=best.service,
@@ -195,13 +198,13 @@ def _about(
     )
     template = best.evidence[0].template if best.evidence else ""
     by_orchestrator = _by_orchestrator(alarm, best, window, now_ms, resources)
-    # Of a release that does not work its log may say why: it is taken back all the same.
+    # A bad release must be rolled back, even if its log explains the failure.
     if by_orchestrator is not None and best.kind is FaultKind.BAD_DEPLOY:
         return by_orchestrator
-    # By the same reading as the words for what is wrong.
+    # Read the cause in the same way as the incident summary does.
     suspected = cause_of(best, None, lambda it: read_line(window, it) or as_quoted(it))
     cause = CAUSES.get(told_by(suspected))
-    # What a restart would have mended is not what is left after one in vain.
+    # If a restart has already failed, a cause that a restart would fix is not the explanation.
     if cause is not None and not (cause.restart_mends and alarm.why.startswith(IN_VAIN)):
         return msgspec.structs.replace(
             alarm, why=cause.name, remedy=cause.remedy, line=suspected.line
@@ -248,7 +251,7 @@ def _by_orchestrator(
     now_ms: int,
     resources: Mapping[str, Binding],
 ) -> Alarm | None:
-    """The alarm with what the orchestrator says is at fault; None where it says nothing of that kind."""
+    """Add the orchestrator's finding to ``alarm``. Return None if the evidence has no such finding."""
     said = (it.template for it in best.evidence if it.signal.kind is SignalKind.EVENTS)
     complaint = next(said, "")
     remedy = _as_typed(complaint, best, resources)
@@ -263,7 +266,7 @@ def _by_orchestrator(
 def _is_said_no_more(
     complaint: str, service: ServiceName, window: SlidingWindow | None, now_ms: int
 ) -> bool:
-    """Whether the orchestrator tells of ``service`` now, and complains of that no longer."""
+    """Check whether the orchestrator has a current status for ``service`` without the finding ``complaint``."""
     status = window.status(service) if window is not None else None
     if window is None or status is None or not window.knows_status(service, now_ms):
         return False
@@ -272,7 +275,7 @@ def _is_said_no_more(
 
 
 def _as_typed(complaint: str, best: Hypothesis, resources: Mapping[str, Binding]) -> str:
-    """What people do about what its orchestrator says, with a command that works from any folder."""
+    """Return the remedy for an orchestrator's finding, with a command that works in any directory."""
     binding = resources.get(best.service)
     if not isinstance(binding, Kubernetes):
         return remedy_in(complaint)
@@ -281,7 +284,7 @@ def _as_typed(complaint: str, best: Hypothesis, resources: Mapping[str, Binding]
 
 
 def violated(council: Council) -> list[Alarm]:
-    """What to tell when more agents are proven to lie than consensus can bear (pure)."""
+    """Return an alarm if more agents are proven Byzantine than consensus tolerates."""
     if not council.excess:
         return []
     liars = ", ".join(sorted(council.proven))

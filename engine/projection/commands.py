@@ -1,4 +1,4 @@
-"""A plan with the very commands that carry it out, and what the swarm would do where it may not (pure)."""
+"""Describes a plan with the exact commands that execute it. No I/O."""
 
 from collections.abc import Mapping
 
@@ -21,7 +21,7 @@ NOTHING: Mapping[str, Binding] = {}
 
 
 def proposal_to_show(incident: Incident, council: Council) -> Proposal | None:
-    """The plan that was chosen, that waits for a person, or that the council is judging."""
+    """Return the proposal that was chosen, is awaiting approval, or is being voted on."""
     attempt = incident.attempt
     if attempt.chosen is None and incident.status is IncidentStatus.AWAITING_APPROVAL:
         waiting = [it for it in attempt.proposals.values() if not it.refused]
@@ -33,7 +33,7 @@ def proposal_to_show(incident: Incident, council: Council) -> Proposal | None:
 def commands_in_words(
     plan: Plan, resources: Mapping[str, Binding], fleet: Manifest | None = None
 ) -> str:
-    """Describe each step of a plan with its exact command, and its node if ``fleet`` has it on one."""
+    """Describe each step of a plan with its exact command, and with its node if it runs on one."""
     steps = []
     for action in plan.actions:
         binding = resources.get(action.service)
@@ -48,9 +48,9 @@ def commands_in_words(
 
 
 def typed_by_hand(action: Adjust | EndSession | FlushCache) -> str:
-    """The command with which a person does the same inside of a store; empty where there is none.
+    """Return the shell command for a database or cache action, or "" if there is none.
 
-    Whoever proposed it wrote its values, and somebody may paste this: numbers alone get in.
+    The values come from the proposing agent and a person may paste the command, so only numbers are inserted.
     """
     match action:
         case EndSession(session=session) if _is_number(session):
@@ -68,7 +68,7 @@ def _is_number(text: str) -> bool:
 
 
 def would_do(incident: Incident, council: Council, resources: Mapping[str, Binding]) -> str:
-    """What the swarm would do about an incident where people decide, and how sure it is."""
+    """Describe the fix that the swarm would apply to an incident, and how confident it is."""
     proposal = proposal_to_show(incident, council)
     if proposal is None:
         return ""

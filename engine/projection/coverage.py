@@ -1,7 +1,7 @@
-"""Coverage: what of a fleet of one's own cannot be seen now, and why (pure).
+"""Reports which services have no telemetry at the moment, and why. No I/O.
 
-Who was never configured is not missed, but whoever looks at a screen must know that a service's row
-is empty because nothing tells of it, and not because all is well.
+A source that was never configured is not an error. But the user must be able to tell whether a
+service's row is empty for lack of data or because the service is healthy.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -19,23 +19,23 @@ from engine.vocabulary import Generation, RestartService, ServiceName
 HEARD_WITHIN_MS = 8_000
 LOGS_WITHIN_MS = 120_000
 TOLD_EVERY_MS = 5_000
-"""To the full five seconds it is told when a source spoke, so that not every row changes at every look."""
+"""A source's last-seen time is rounded down to this, so that rows do not change on every refresh."""
 MOST_SILENT = 2
-"""Sources that notices name; the others are counted."""
+"""Maximum number of silent sources named in notices. The rest are only counted."""
 MOST_NAMED = 3
-"""Services that a notice names; the others are counted."""
+"""Maximum number of services named in a notice. The rest are only counted."""
 
 
 def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> list[str]:
-    """Why the state of some services is not known; empty while all are.
+    """Return notices that explain why some services' state is unknown. Empty if all states are known.
 
-    ``bound`` names the services that the settings bind to something that runs them.
+    ``bound`` lists the services that have a resource binding in the settings.
     """
     if window.awaits_all:
         return ["the engine's telemetry is stale"] if _has_gone_blind(window, now_ms) else []
     unknown = [it for it in window.manifest.service if not window.knows_status(it.name, now_ms)]
     never = [it for it in unknown if it.name not in bound and not it.place]
-    # A fleet that starts, or an engine that does, has not been heard yet.
+    # Right after startup, no status has arrived yet.
     awaited = window.watched_ms(now_ms) >= HEARD_WITHIN_MS
     silent = [it for it in unknown if it.name in bound and not it.place and awaited]
     found = []
@@ -56,7 +56,7 @@ def covered(
     resources: Mapping[str, Binding],
     now_ms: int,
 ) -> dict[str, ServiceRow]:
-    """``rows`` with what tells of each service now, and what can mend it; a rehearsal's as they are."""
+    """Return ``rows`` with each service's active signals and what can restart it. Demo rows are unchanged."""
     if window.awaits_all:
         return dict(rows)
     in_calls = _in_calls(window, now_ms)
@@ -77,7 +77,7 @@ def _hands(row: ServiceRow) -> str:
 
 
 def _in_calls(window: SlidingWindow, now_ms: int) -> frozenset[str]:
-    """Whoever makes or answers a call of which somebody tells now."""
+    """Return the services that are the caller or callee of a call with recent telemetry."""
     return frozenset(it for link in window.links if window.hears_link(link, now_ms) for it in link)
 
 
@@ -87,9 +87,9 @@ def signs(
     now_ms: int,
     in_calls: Collection[str] | None = None,
 ) -> list[str]:
-    """What tells of ``service`` now: if it broke, one of them would say so.
+    """Return the kinds of telemetry that currently cover ``service`` and would reveal a failure.
 
-    ``in_calls`` names those of whose calls somebody tells, where that is known already.
+    ``in_calls`` is the set of services with recent call telemetry, if the caller has already computed it.
     """
     if in_calls is None:
         in_calls = _in_calls(window, now_ms)
@@ -104,7 +104,7 @@ def signs(
 
 
 def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
-    """Every source, as screens show it."""
+    """Return a UI row for each telemetry source."""
     return {
         it.name: SourceRow(
             it.name,
@@ -121,7 +121,7 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
 
 
 def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
-    """What a person must know of sources that should speak and do not."""
+    """Return notices about sources that are unexpectedly silent or are shedding telemetry."""
     if any(row.health is Health.WARN and TOO_MUCH in row.why for row in rows.values()):
         return [f"telemetry is shed: {TOO_MUCH}; alerts are all taken", *_silent(rows)]
     return _silent(rows)
@@ -143,14 +143,14 @@ def _health_of(source: SourceState) -> Health:
 
 
 def _mender(binding: Binding) -> str:
-    """What restarts a service, as the settings call it; empty where nothing does."""
+    """Return the binding type that restarts a service, or "" if the service is only monitored."""
     restart = RestartService(ServiceName(""), Generation(0, 0, ""))
     is_watched_only = action_by(binding, restart).startswith("nothing")
     return "" if is_watched_only else str(binding.__struct_config__.tag)
 
 
 def _has_gone_blind(window: SlidingWindow, now_ms: int) -> bool:
-    """Whether something was seen before, and is no longer."""
+    """Check whether telemetry arrived earlier and has now stopped."""
     return bool(window.watched_ms(now_ms)) and window.is_stale(now_ms)
 
 

@@ -1,4 +1,4 @@
-"""What people do first about an incident that is theirs, and why the swarm did nothing (pure)."""
+"""Suggests the first step for an escalated incident, and explains why the swarm did not act. No I/O."""
 
 from collections.abc import Mapping
 
@@ -31,7 +31,7 @@ def with_first_step(
     now_ms: int,
     resources: Mapping[str, Binding],
 ) -> Alarm:
-    """``alarm``, which says what to do where nothing better is known, and why no repair was done."""
+    """Return ``alarm`` with a default remedy if it has none, and with the reason if a fix lost the vote."""
     lost = _outvoted(incident, council)
     if lost is not None and alarm.why == NOTHING_LEFT:
         needed = voting.threshold_of(lost.plan.risk, council.genesis)
@@ -60,7 +60,7 @@ def with_first_step(
 
 
 def _look_down_from(service: ServiceName, council: Council) -> str:
-    """Where nobody knows the cause, it may be with ``service`` or with whom it asks."""
+    """Suggest checking the logs of ``service`` and its dependencies, for when the cause is unknown."""
     found = [service]
     for caller in found:
         callees = (it.callee for it in council.manifest.call if it.caller == caller)
@@ -70,7 +70,7 @@ def _look_down_from(service: ServiceName, council: Council) -> str:
 
 
 def _outvoted(incident: Incident, council: Council) -> Proposal | None:
-    """The newest plan that an honest agent found right, and too few others."""
+    """Return the newest proposal that at least one correct agent accepted but that had too few votes."""
     if any(it.certificate is not None for it in incident.attempts):
         return None
     found = [
@@ -85,7 +85,7 @@ def _outvoted(incident: Incident, council: Council) -> Proposal | None:
 
 
 def _is_gone(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Whether somebody has to start it: a job runs again when it is due."""
+    """Check whether ``service`` is down and must be started manually. A job restarts on its schedule."""
     spec = window.manifest.spec(service)
     if not window.knows_status(service, now_ms) or (spec is not None and spec.job):
         return False

@@ -1,4 +1,4 @@
-"""Services and links as rows, from the engine's own window (pure)."""
+"""Builds the UI rows for services and links from the engine's sliding window. No I/O."""
 
 from msgspec.structs import replace
 
@@ -20,16 +20,16 @@ from engine.telemetry.sliding_window import UNKNOWN_CALLER, SlidingWindow
 from engine.vocabulary import ServiceName
 
 SPAN_MS = 6_000
-"""Rates and shares are of this time: five readings and a little."""
+"""The period over which rates and error shares are computed: slightly more than five samples."""
 UNHEARD_MS = 15_000
-"""A place asks its services every six seconds."""
+"""Silence after which a remote service's health is unknown. A node checks its services every six seconds."""
 TOLD_MS = 600_000
-"""So long a row says what the run before died of."""
+"""How long after a restart a row shows why the previous process exited."""
 AGO_STEP_S = 5
-"""Not every row changes at every look."""
+"""Ages are rounded down to this, so that rows do not change on every refresh."""
 WARN_SHARE = 0.02
 WARN_LEAST = 2
-"""One late request in six seconds is every fleet's everyday; it is no state of health."""
+"""Minimum number of bad requests for a warning. One late request in six seconds is normal."""
 BROKEN_SHARE = 0.1
 BROKEN_LEAST = 3
 _PROBLEMS = {
@@ -42,7 +42,7 @@ _WORSE = (Health.UNKNOWN, Health.OK, Health.WARN, Health.BROKEN)
 
 
 def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
-    """Every link of the manifest."""
+    """Return a row for each link in the manifest."""
     rows = {}
     for (caller, callee), series in window.links.items():
         if caller == UNKNOWN_CALLER:
@@ -55,9 +55,9 @@ def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
 
 
 def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
-    """Every service of the manifest."""
+    """Return a row for each service in the manifest."""
     calm = calm_from_ms(window, window.manifest, now_ms, of_requests=True)
-    # Its users' page is asked so seldom that no count of the last seconds tells of it.
+    # The user-facing probe runs too rarely to show up in the last few seconds' counts.
     unserved = {
         it.signal.service: it.likelihood_permille for it in broken_promises(window, now_ms, 0, calm)
     }
@@ -74,7 +74,7 @@ def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
 
 
 def as_agents_see(rows: dict[str, ServiceRow], council: Council) -> dict[str, ServiceRow]:
-    """``rows``, where nothing is called well that an open incident is about and nobody has repaired since."""
+    """Return ``rows`` with a warning on each healthy-looking service that has an open, unfixed incident."""
     found = dict(rows)
     for incident in council.open_incidents:
         if incident.status in (IncidentStatus.CLAIMED, IncidentStatus.ACTED):
@@ -89,7 +89,7 @@ def as_agents_see(rows: dict[str, ServiceRow], council: Council) -> dict[str, Se
 def _service_row(
     spec: ServiceSpec, window: SlidingWindow, now_ms: int, unserved: int = 0
 ) -> ServiceRow:
-    """One row; ``unserved`` says how sure it is that its users are not served."""
+    """Build one service's row. ``unserved`` is the likelihood, in per mille, that its probe is failing."""
     status = window.status(spec.name)
     into = [
         _lately(series, now_ms)
@@ -103,7 +103,7 @@ def _service_row(
     told = not window.awaits_all and together.attempts > 0
     work = _at_work(spec.name, window, now_ms)
     if not work and (health is not Health.UNKNOWN or told):
-        # What an alert or its own page says of it makes failing requests no better.
+        # Failing requests can only worsen the health that alerts and health checks report.
         by_share = _by_share(max(together.failures, together.late), together.attempts)
         health = max(health, by_share, key=_WORSE.index)
     if work:
@@ -132,7 +132,7 @@ def _service_row(
 
 
 def _is_unheard(name: str, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether nothing came of late from the machine where a service stands: an old word says nothing of now."""
+    """Check whether a remote service has no recent status or health check, so its state is unknown."""
     return not (
         window.knows_status(name, now_ms) or window.answers(name, now_ms - UNHEARD_MS, now_ms)
     )
@@ -141,7 +141,7 @@ def _is_unheard(name: str, window: SlidingWindow, now_ms: int) -> bool:
 def _health(
     name: str, status: ServiceStatus | None, window: SlidingWindow, now_ms: int
 ) -> tuple[Health, str]:
-    """What the orchestrator and the service itself say, before requests are counted."""
+    """Return a service's health and a note, from its orchestrator and health checks only."""
     answers = window.answers(name, now_ms - SPAN_MS, now_ms)[-2:]
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
         if window.awaits_all or not answers:
@@ -159,12 +159,12 @@ def _health(
     elif idle := _why_idle(name, window, now_ms):
         return Health.BROKEN, idle
     if not window.awaits_all:
-        answers = window.bad_answers(name, 0, now_ms)[:2]  # They are minutes apart.
-    # One bad answer may be the machine's; two in a row are the service's.
+        answers = window.bad_answers(name, 0, now_ms)[:2]  # They can be minutes apart.
+    # One failed check may be caused by the host. Two in a row point to the service.
     is_same = len(answers) == 2 and answers[0] is answers[1]
     problem = _PROBLEMS.get(answers[0]) if is_same else None
     if window.is_halted(name, now_ms):
-        # Its workers may go on without it; but beside the signal one bad answer is enough.
+        # Its workers may keep running. Together with the stop signal, one failed check is enough.
         bad = window.bad_answers(name, 0, now_ms)
         last = _PROBLEMS.get(bad[0]) if bad else None
         return last[0] if last else Health.WARN, "a signal has stopped it"
@@ -182,13 +182,13 @@ def _health(
 
 
 def _is_excused(name: str, window: SlidingWindow, now_ms: int) -> bool:
-    """Whether it may answer already, though its orchestrator has yet to say that it is up."""
+    """Check whether a service is in its start-up grace period, before its orchestrator reports it as up."""
     view = window.life(name)
     return view is not None and view.is_excused(now_ms)
 
 
 def _why_idle(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """Why none of its runs does its work, though they live, by its orchestrator's word; empty where one does."""
+    """Return the orchestrator's reason why none of a service's running processes is serving, or ""."""
     for it in complaints_of(window, ServiceName(name), now_ms):
         if it.meaning.keeps_from_work and not it.serves:
             is_own = it.thing.endswith(f" {name}")
@@ -201,7 +201,7 @@ def _has_ended_well(status: ServiceStatus) -> bool:
 
 
 def _at_work(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """What somebody does to a service, or has done by stopping it; empty where that is over."""
+    """Describe an ongoing restart, deployment or manual stop of a service. Return "" if there is none."""
     view = window.life(name)
     if view is None or not window.knows_status(name, now_ms):
         return ""
@@ -214,7 +214,7 @@ def _at_work(name: str, window: SlidingWindow, now_ms: int) -> str:
 
 
 def _start_in_words(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """Since when a service is starting, and until when nothing is held against it; empty where it is not."""
+    """Describe when a starting service was started and when its grace period ends. Otherwise return ""."""
     view = window.life(name)
     if view is None or not view.is_starting(now_ms) or not view.life.since_ms:
         return ""
@@ -226,7 +226,7 @@ def _start_in_words(name: str, window: SlidingWindow, now_ms: int) -> str:
 
 
 def _excuse(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """Whose start it is for which nothing is held against ``name`` though it fails its users."""
+    """Return a note naming the starting dependency that explains why ``name`` fails its users, or ""."""
     for spec in window.manifest.service:
         said = _start_in_words(spec.name, window, now_ms)
         if said and spec.name != name and name in window.manifest.callers_of(spec.name):
@@ -250,7 +250,7 @@ _BY = {
 
 
 def _started_again(status: ServiceStatus | None, now_ms: int) -> str:
-    """What a service died of that its orchestrator has just started again by itself."""
+    """Return a note with the last exit reason, if the orchestrator has recently restarted the service."""
     run = status.generation if status is not None else None
     if status is None or run is None or not status.last_exit:
         return ""
@@ -259,14 +259,14 @@ def _started_again(status: ServiceStatus | None, now_ms: int) -> str:
 
 
 def _by_share(bad: int, attempts: int) -> Health:
-    """How bad it is that ``bad`` of ``attempts`` failed or were late."""
+    """Return the health that results from ``bad`` failed or late requests out of ``attempts``."""
     if bad >= max(BROKEN_LEAST, attempts * BROKEN_SHARE):
         return Health.BROKEN
     return Health.WARN if bad >= max(WARN_LEAST, attempts * WARN_SHARE) else Health.OK
 
 
 def _lately(series: LinkSeries, now_ms: int) -> Counts:
-    """What was counted in the last seconds; where that is told more seldom, what was told last, until more is due."""
+    """Return the counts of the last few seconds. For a slower source, use its last sample until that is stale."""
     counts, newest = series.counts(now_ms - SPAN_MS, now_ms), series.newest
     if counts.span_ms or newest is None or now_ms - newest.end_ms > 2 * newest.counts.span_ms:
         return counts

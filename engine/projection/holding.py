@@ -1,6 +1,6 @@
-"""What holds a repair back now, in words for people (pure).
+"""Explains what is currently blocking a fix. No I/O.
 
-Whoever waits for a plan sees how far it has come, and has to see as well who or what keeps it there.
+A user who is waiting for a plan needs to see both its progress and what is holding it up.
 """
 
 from engine.council import Council, IncidentStatus
@@ -10,7 +10,7 @@ from engine.projection.later_text import clock_in_words
 from engine.vocabulary import OutcomeKind, Paused, Policy, Step
 
 UNDER_WAY = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
-"""Where it is the actuator's turn."""
+"""The statuses in which the incident is waiting for the actuator."""
 _LAPSED = {
     Step.APPROVE: "nobody approved its plan in time",
     Step.CERTIFY: "its last plan lapsed before enough agents had signed it",
@@ -19,7 +19,7 @@ _LAPSED = {
 
 
 def held_back(incident: Incident, council: Council) -> str:
-    """Why the swarm does not go on with ``incident``; empty while nothing keeps it from that."""
+    """Return why the swarm is not making progress on ``incident``, or "" if nothing blocks it."""
     if not incident.status.is_automatic:
         return _lapsed(incident, council)
     service = council.worked_on(incident)
@@ -37,14 +37,14 @@ def held_back(incident: Incident, council: Council) -> str:
 
 
 def not_done_because(attempt: Attempt) -> str:
-    """What kept the actuator from carrying an attempt's plan out; empty once all of it was done."""
+    """Return why the actuator did not execute an attempt's plan, or "" if all steps were done."""
     steps = len(attempt.certificate.plan.actions) if attempt.certificate is not None else 0
     done = sum(it is OutcomeKind.DONE for it in attempt.outcomes.values())
     return "" if steps and done == steps and not attempt.undo_orders else attempt.why_not
 
 
 def why_it_asks(incident: Incident, council: Council) -> str:
-    """Whose word a plan waits for that enough agents accept, and why."""
+    """Return why a plan that enough agents accept still needs an operator's approval."""
     asked = proposal_to_show(incident, council)
     if asked is not None and council.law.mode(asked.plan) is Policy.AUTO:
         return "it has never helped here, so an operator says yes first"
@@ -52,7 +52,7 @@ def why_it_asks(incident: Incident, council: Council) -> str:
 
 
 def _lapsed(incident: Incident, council: Council) -> str:
-    """What became of the plan before, where its time went by; until there is another one."""
+    """Return why the previous plan timed out, as long as there is no new plan. Otherwise return ""."""
     if incident.status is IncidentStatus.HANDED_OVER:
         last = incident.attempt
     elif len(incident.attempts) > 1 and not incident.attempt.proposals:

@@ -1,4 +1,4 @@
-"""The incident that the screens are about, as a row (pure)."""
+"""Selects the incident that the UI shows, and builds its row. No I/O."""
 
 from collections.abc import Collection, Mapping
 
@@ -25,16 +25,16 @@ from engine.vocabulary import (
 
 MOST_BESIDE = 8
 LINGER_MS = 600_000
-"""A closed incident stays on the screens for ten minutes."""
+"""How long a closed incident stays on screen: ten minutes."""
 LINGER_UNFOUNDED_MS = 15_000
-"""One that nobody else saw goes sooner."""
+"""How long a closed incident that only one agent observed stays on screen."""
 LINGER_BESIDE_MS = 15_000
-"""One that was mended while another waits for people makes room for that soon."""
+"""How long a resolved incident stays on screen while another one is waiting for a person."""
 _ANSWERABLE = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
 
 
 def hurts(incident: Incident, council: Council, failing: Collection[str]) -> bool:
-    """Whether ``incident`` shows at one of the services that are ``failing`` their users now."""
+    """Check whether ``incident`` can explain one of the services in ``failing``, whose probes fail."""
     manifest = council.manifest
     places = causes_of(incident) | seen_first(incident, manifest)
     return any(not {it, *manifest.callers_of(it)}.isdisjoint(failing) for it in places)
@@ -43,10 +43,12 @@ def hurts(incident: Incident, council: Council, failing: Collection[str]) -> boo
 def incident_to_show(
     council: Council, story: Story, now_ms: int, failing: Collection[str] = ()
 ) -> Incident | None:
-    """The oldest that the swarm works on; else what just ended, what people have, or what ended last.
+    """Return the incident that the UI should show, or None.
 
-    What waits for people may wait for hours, and must not hide what breaks meanwhile. While services are ``failing``
-    their users, what shows there comes before everything else.
+    The order of preference is: the oldest that the swarm is working on, one that has just closed,
+    one that is waiting for a person, and the last closed one. An escalated incident may wait for
+    hours and must not hide a new failure. While the services in ``failing`` are failing their
+    users, incidents that affect them come first.
     """
     open_ones = council.open_incidents
     founded = [it for it in open_ones if it.status is not IncidentStatus.CLAIMED]
@@ -61,12 +63,12 @@ def incident_to_show(
         return ended or founded[-1]
     if open_ones:
         return open_ones[-1]
-    # Nothing is called over while users suffer, whoever is to blame.
+    # Never show a closed incident while users are affected, whatever the cause.
     return None if failing else _ended_last(council, story, now_ms, LINGER_MS)
 
 
 def beside(shown: Incident | None, council: Council) -> list[Incident]:
-    """The other incidents that are open, the oldest first: as many as a person can look through."""
+    """Return the open incidents other than ``shown``, oldest first, up to the display limit."""
     return [
         it
         for it in council.open_incidents
@@ -95,10 +97,10 @@ def incident_row(
     now_ms: int = 0,
     failing: Collection[str] = (),
 ) -> IncidentRow:
-    """What screens show of ``incident``.
+    """Build the UI row for ``incident``.
 
-    ``resources`` tell what exactly a plan will run, ``window`` why there may be none ``now_ms``, and ``failing`` which
-    services users are not served by.
+    ``resources`` supplies the plan's exact commands. ``window`` explains why there is no plan at
+    ``now_ms``. ``failing`` lists the services whose user-facing probes fail.
     """
     plan = proposal.plan if proposal is not None else None
     diagnosis = incident.last_diagnosis
@@ -139,7 +141,7 @@ def incident_row(
 def _waiting(
     incident: Incident, council: Council, window: SlidingWindow | None, now_ms: int
 ) -> str:
-    """Why there is no plan yet, where people or an orchestrator are the reason."""
+    """Explain why there is no plan, if the reason is a maintenance window or a suppression."""
     service = council.worked_on(incident)
     if service is not None:
         return f"none: people work on {service}, and the swarm waits"
@@ -148,7 +150,7 @@ def _waiting(
 
 
 def why_no_plan(incident: Incident, window: SlidingWindow | None, now_ms: int) -> str:
-    """Why the swarm leaves the suspect of an open incident in peace; empty where it does not."""
+    """Return why fixes for an open incident's top suspect are suppressed, or "" if they are not."""
     diagnosed = incident.last_diagnosis
     if window is None or not incident.status.is_automatic or diagnosed is None:
         return ""
@@ -162,12 +164,12 @@ def _reach(plan: Plan) -> tuple[str, ...]:
 
 
 def title_of(incident: Incident, council: Council | None = None) -> str:
-    """What is wrong, in a few words."""
+    """Return a short title that says what is wrong."""
     return what(account_of(incident, council))
 
 
 def with_joined(title: str, incident: Incident, council: Council) -> str:
-    """``title`` with all else that ``incident`` stands for."""
+    """Return ``title`` followed by the other services that were merged into ``incident``."""
     return ", ".join((title, *joined_subjects(incident, council)))
 
 

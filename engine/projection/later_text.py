@@ -1,4 +1,4 @@
-"""Operations that came after the first format in words: people, planned work, fleet, places and runs."""
+"""Describes the operations added after ledger format 1, such as those for operators, nodes and maintenance."""
 
 from datetime import UTC, datetime
 from typing import assert_never
@@ -80,7 +80,7 @@ Newest = (
 
 
 def describe_later(operation: Later | Newest) -> str:  # noqa: C901 -- one line an operation
-    """What ``operation`` says, without who says it and without its tag."""
+    """Describe ``operation`` in one line, without its author or its tag."""
     match operation:
         case Acknowledged():
             return f"{_somebody(operation)}looks after it until {clock_in_words(operation.until_ms)} UTC"
@@ -204,7 +204,7 @@ def _format_in_words(upgraded: Upgraded) -> str:
 
 
 def clock_in_words(at_ms: int) -> str:
-    """``14:13:22``, in UTC."""
+    """Format Unix milliseconds as a UTC time of day, as in ``14:13:22``."""
     try:
         return f"{datetime.fromtimestamp(at_ms / 1000, UTC):%H:%M:%S}"
     except (OverflowError, ValueError, OSError):

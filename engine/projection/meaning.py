@@ -1,6 +1,6 @@
-"""What an entry of a timeline says, for programs: its outcome and whom it is about (pure).
+"""The machine-readable fields of a timeline entry: its outcome and its subjects. No I/O.
 
-The words beside it are for people; nothing may have to be read out of them.
+Programs use these fields, so that they never need to parse the entry's text.
 """
 
 from collections.abc import Iterable, Sequence
@@ -28,7 +28,7 @@ __all__ = ["about", "convicted_by", "outcome_of"]
 
 
 def outcome_of(operation: Operation | None) -> str:
-    """What came of it, in one word: of an action whether it was done, of an assessment its verdict."""
+    """Return an action's outcome or an assessment's verdict as one word, or "" for other operations."""
     match operation:
         case Acted() | Undone():
             return str(operation.outcome)
@@ -39,7 +39,7 @@ def outcome_of(operation: Operation | None) -> str:
 
 
 def about(operation: Operation | None) -> tuple[str, ...]:
-    """The services and agents that ``operation`` is about, the most important first, each once."""
+    """Return the services and agents that ``operation`` concerns, most important first, without duplicates."""
     match operation:
         case Opened() | Corroborated():
             names = _of_signals(operation.anomalies)
@@ -64,7 +64,7 @@ def about(operation: Operation | None) -> tuple[str, ...]:
 def convicted_by(
     happenings: Sequence[Happening], before: frozenset[AgentId], after: frozenset[AgentId]
 ) -> tuple[str, ...]:
-    """Who is convicted by the log itself, without an operation that says so, by one entry of it."""
+    """Return the agents that one entry quarantined implicitly, without a ``Convicted`` operation."""
     named = {
         happening.operation.culprit
         for happening in happenings

@@ -1,4 +1,4 @@
-"""Operations in words: made from typed values only, for timelines, ledgers and people (pure)."""
+"""Describes operations as text for timelines and ledger views, using only typed values. No I/O."""
 
 from typing import assert_never
 
@@ -51,9 +51,9 @@ from engine.vocabulary import (
 )
 
 MOST_NAMED = 2
-"""Anomalies, hypotheses and reasons that are named; the others are counted."""
+"""Maximum number of anomalies, hypotheses or reasons that are listed. The rest are only counted."""
 MOST_PIDS = 1 << 22
-"""Linux numbers no process higher."""
+"""The largest process ID on Linux."""
 _OUTCOMES = {
     OutcomeKind.DONE: "done",
     OutcomeKind.NOT_DONE: "not done",
@@ -62,7 +62,7 @@ _OUTCOMES = {
 
 
 def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operation
-    """What ``operation`` says, without who says it and without its tag."""
+    """Describe ``operation`` in one line, without its author or its tag."""
     match operation:
         case Opened() | Corroborated():
             return _listed([anomaly_in_words(anomaly) for anomaly in operation.anomalies])
@@ -115,7 +115,7 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
 
 
 def run_in_words(generation: Generation) -> str:
-    """``pid 4104``, or ``run 5a3c09`` of what has no process here: a container, a pod, a task."""
+    """Describe a process instance as ``pid 4104``, or as ``run 5a3c09`` for a container, pod or task."""
     pid = generation.pid
     return f"pid {pid}" if pid <= MOST_PIDS else f"run {pid:x}"[:10]
 
@@ -128,7 +128,7 @@ def _policy_in_words(configured: Configured) -> str:
 
 
 def action_in_words(action: Repair) -> str:
-    """``restart payments (pid 4104, release 1.0.0)``."""
+    """Describe an action, as in ``restart payments (pid 4104, release 1.0.0)``."""
     match action:
         case RestartService(service, generation):
             release = f", release {generation.release}" if generation.release else ""
@@ -160,12 +160,12 @@ def action_in_words(action: Repair) -> str:
 
 
 def actions_in_words(plan: Plan) -> str:
-    """What a plan does, step by step."""
+    """Describe a plan's actions in order."""
     return ", then ".join(action_in_words(action) for action in plan.actions)
 
 
 def plan_in_words(plan: Plan) -> str:
-    """What a plan does, how risky it is, how it is undone, how far it reaches."""
+    """Describe a plan's actions, risk, undo steps and blast radius."""
     undo = ", then ".join(action_in_words(action) for action in plan.undo) or "none"
     reach = ", ".join(plan.reached) or "nothing else"
     reach += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
@@ -173,19 +173,19 @@ def plan_in_words(plan: Plan) -> str:
 
 
 def hypothesis_in_words(hypothesis: Hypothesis) -> str:
-    """``payments crash 0.97``."""
+    """Describe a hypothesis, as in ``payments crash 0.97``."""
     probability = hypothesis.probability_permille / 1000
     return f"{hypothesis.service} {hypothesis.kind} {probability:.2f}"
 
 
 def signal_in_words(signal: Signal) -> str:
-    """``orders→payments errors``."""
+    """Describe a signal, as in ``orders→payments errors``."""
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
     return f"{where} {signal.kind}"
 
 
 def anomaly_in_words(anomaly: Anomaly) -> str:
-    """``orders→payments errors 89 % (usually 0 %)``."""
+    """Describe an anomaly, as in ``orders→payments errors 89 % (usually 0 %)``."""
     kind = anomaly.signal.kind
     seen, usual = anomaly.observed_permille, anomaly.expected_permille
     words = signal_in_words(anomaly.signal)
@@ -194,7 +194,7 @@ def anomaly_in_words(anomaly: Anomaly) -> str:
     if kind is SignalKind.QUEUE and not seen:
         return f"what {anomaly.signal.service} has to do waits, and only gets more"
     if not seen and not usual:
-        return f"{words} off its habit"  # No share says how far.
+        return f"{words} off its habit"  # There are no values to show.
     if kind in (SignalKind.ERRORS, SignalKind.LATENCY):
         return f"{words} {seen / 10:.0f} % (usually {usual / 10:.0f} %)"
     if kind is SignalKind.TRAFFIC:
@@ -211,7 +211,7 @@ def anomaly_in_words(anomaly: Anomaly) -> str:
 
 
 def evidence_in_words(evidence: Evidence) -> str:
-    """``payments liveness +4.2``, with the log template where it is one."""
+    """Describe evidence and its weight, as in ``payments liveness +4.2``, with any log template."""
     if earlier := incident_in(evidence):
         return f"like {earlier} {evidence.weight_permille / 1000:+.1f}"
     template = f" “{evidence.template}”" if evidence.template else ""

@@ -1,4 +1,4 @@
-"""What the SLO probe saw, second by second (pure)."""
+"""Keeps the SLO probe's per-second results for the UI. No I/O."""
 
 from collections import deque
 
@@ -10,12 +10,12 @@ from engine.stream.state import SloRow
 
 SECONDS = 120
 RECENT = 10
-"""Seconds over which the share of good requests is told."""
+"""Number of seconds over which the success rate is computed."""
 SILENT_MS = 5_000
 
 
 class ProbeSecond(msgspec.Struct, frozen=True):
-    """One line of the probe's log; what else stands in it is not for screens."""
+    """The fields of one probe log line that the UI needs."""
 
     unix_ms: int
     good: int
@@ -27,7 +27,7 @@ _decoder = msgspec.json.Decoder(ProbeSecond)
 
 
 class ProbeHistory:
-    """The last two minutes of the probe's log."""
+    """The last two minutes of the SLO probe's log."""
 
     def __init__(self, objective: Objective) -> None:
         self._objective = objective
@@ -35,10 +35,10 @@ class ProbeHistory:
         self._since_ms = 0
         self._budget = BurnRate(objective.availability_permille)
         self.malformed = 0
-        """Lines that were none of the probe's."""
+        """Number of log lines that could not be parsed."""
 
     def add(self, line: bytes) -> None:
-        """Take in one line of the log; a line that is damaged is counted and left out."""
+        """Add one line of the probe's log. A damaged line is counted and skipped."""
         try:
             second = _decoder.decode(line)
         except (msgspec.DecodeError, RecursionError, UnicodeError):
@@ -50,7 +50,7 @@ class ProbeHistory:
         self._budget.add(second.unix_ms / 1_000, second.good, second.bad)
 
     def row(self) -> SloRow | None:
-        """What screens show; nothing before the first second."""
+        """Return the SLO row for the UI, or None before the first result."""
         if not self._seconds:
             return None
         newest = self._seconds[-1]
@@ -66,7 +66,7 @@ class ProbeHistory:
         )
 
     def burning(self) -> str:
-        """In words, how the error budget burns where that is a page or a ticket; else empty."""
+        """Describe the error budget's burn rate if it warrants a page or a ticket. Otherwise return ""."""
         found = self._budget.burning()
         if not found:
             return ""
@@ -78,7 +78,7 @@ class ProbeHistory:
         )
 
     def is_silent(self, now_ms: int) -> bool:
-        """Whether the probe was heard once and is not any more."""
+        """Check whether the probe reported earlier and has now stopped."""
         return bool(self._seconds) and now_ms - self._seconds[-1].unix_ms > SILENT_MS
 
 

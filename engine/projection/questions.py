@@ -1,4 +1,4 @@
-"""What people are asked about telemetry that came under names which no service has (pure)."""
+"""Builds the questions to the user about telemetry from unknown service names. No I/O."""
 
 import shlex
 from collections.abc import Collection, Iterator, Mapping
@@ -12,25 +12,25 @@ from engine.telemetry.strangers import Strangers
 __all__ = ["Questions"]
 
 MOST_ASKED = 8
-"""Questions that wait at once; the next ones come as these are answered."""
+"""Maximum number of questions shown at once. More appear as these are answered."""
 ANEW_EVERY_MS = 2_000
-"""Numbers that grow all the time are told as seldom as those of sources."""
+"""Interval for rebuilding the rows, whose counters change constantly. Source rows use the same one."""
 
 
 class Questions:
-    """One question a name."""
+    """Builds one question for each unknown service name in the telemetry."""
 
     def __init__(self, strangers: Strangers) -> None:
-        """Ask about ``strangers``."""
+        """Build questions for the unknown services in ``strangers``."""
         self.pages: Mapping[str, str] = {}
-        """URLs at which services answer, by service."""
+        """The health check URL of each service."""
         self.others: Collection[str] = ()
-        """Names that people have said are none of theirs."""
+        """The names that the user has chosen to ignore."""
         self._strangers = strangers
         self._rows: tuple[int, Manifest | None, dict[str, QuestionRow]] = (0, None, {})
 
     def rows(self, manifest: Manifest, now_ms: int) -> dict[str, QuestionRow]:
-        """Those that wait for an answer, by name; what was asked first stays first."""
+        """Return the unanswered questions by name, keeping their order stable."""
         made_ms, asked_of, rows = self._rows
         if asked_of is not manifest or not 0 <= now_ms - made_ms < ANEW_EVERY_MS:
             rows = {row.name: row for row in self._asked(manifest)}
@@ -48,13 +48,13 @@ class Questions:
             guess = likely_service(it, self._strangers, manifest, self.pages)
             service = guess.service if guess is not None else ""
             ask = f"is that {service}?" if service else f"which service is that? {names}"
-            # In quotes where it has other signs than names do: it could go on as our own words.
+            # Quote a name with unusual characters, so that it cannot pass for part of our message.
             quoted = shlex.quote(it.name)
             order = f"main.py fleet alias {service or 'SERVICE'} {quoted}"
             why = guess.why if guess is not None else ""
             row = QuestionRow(it.name, f"{it} of {quoted}: {ask}", service, order, why)
             (likely if service else unlikely).append(row)
         yield from likely[:MOST_ASKED]
-        # Who sends a whole cluster's telemetry is not asked about each of its names.
+        # A user who sends a whole cluster's telemetry is not asked about every name in it.
         if len(unlikely) <= MOST_ASKED:
             yield from unlikely[: MOST_ASKED - len(likely[:MOST_ASKED])]

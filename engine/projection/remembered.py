@@ -1,4 +1,4 @@
-"""What a replay knows beside the fold: the sightings of the time, or what messages give away (pure)."""
+"""Adds recorded health data to a replay, from the state history or the message trace. No I/O."""
 
 from collections import deque
 from collections.abc import Iterable
@@ -14,22 +14,22 @@ _NOBODY = ScreenState()
 
 
 class Remembered:
-    """The newest sighting, laid beside what the fold says."""
+    """Merges the most recent state history record into the state that is derived from the ledger."""
 
     def __init__(self, genesis: Genesis) -> None:
-        """Nothing is remembered yet."""
+        """Start with no recorded state."""
         self._agents = [member.id for member in genesis.agents]
         self._seen = _NOBODY
         self._slo: deque[int] = deque(maxlen=SECONDS)
 
     def see(self, seen: ScreenState) -> None:
-        """Remember a sighting until the next one."""
+        """Use the state history record ``seen`` until the next one."""
         if seen.slo is not None:
             self._slo.extend(seen.slo.history)
         self._seen = seen
 
     def beside(self, folded: ScreenState, now_ms: int) -> ScreenState:
-        """What screens show: the fold's word where it has one, else the sighting's."""
+        """Return the state to show: values from ``folded`` where the ledger has them, else recorded ones."""
         seen = self._seen
         if seen is _NOBODY:
             return folded
@@ -55,11 +55,11 @@ class Remembered:
         )
 
     def vitals(self, status: TraceEvent) -> Vitals:
-        """What a status message says of its sender."""
+        """Derive the sender's vitals from a traced status message."""
         return _well(status.sender, status.view, status.sequence_number)
 
     def voters(self, entry: Entry) -> Iterable[Vitals]:
-        """What an ordered batch says of the agents: that a quorum of them was in its view."""
+        """Derive vitals for all agents from a committed entry, which shows that a quorum was in its view."""
         return [_well(agent, entry.view, entry.sequence_number) for agent in self._agents]
 
 

@@ -1,6 +1,7 @@
-"""What the swarm would have done in each incident, beside what happened instead (pure).
+"""Compares what the swarm would have done in each incident with what actually happened. No I/O.
 
-Folded from the ledger. Who restarted what is in no log: that comes from the runs that the engine saw.
+The incidents come from the ledger. Restarts by others are not in the ledger, so they come from the
+process changes that the engine recorded.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -21,65 +22,65 @@ from engine.resources.bindings import Binding
 from engine.vocabulary import Frozen, IncidentKey, Repair, RollBack, Thawed
 
 MAX_SAID = 8
-"""Words of people that are kept of one incident."""
+"""Maximum number of operator commands and notes kept per incident."""
 _PLANNED = frozenset({"observed", "awaiting approval", "decided"})
-"""Happenings after which the swarm knows what it would do."""
+"""The event kinds after which the swarm has settled on a plan."""
 
 
 class Run(NamedTuple):
-    """A service began to run otherwise."""
+    """An observed change of a service's process or release."""
 
     seen_ms: int
-    """Unix milliseconds."""
+    """When the change was observed, in Unix milliseconds."""
     service: str
     pid: int
     release: str
 
 
 class Account(msgspec.Struct):
-    """One incident, as it is told afterwards."""
+    """The report's data about one incident."""
 
     key: IncidentKey
     opened_ms: int
     title: str = ""
     status: IncidentStatus = IncidentStatus.CLAIMED
     closed_ms: int = 0
-    """0 while it is open."""
+    """When the incident closed, or 0 while it is open."""
     planned_ms: int = 0
-    """When the swarm knew what it would do; 0 where it never did."""
+    """When the swarm settled on a plan, or 0 if it never did."""
     plan: str = ""
-    """What that was, with its command and how sure the swarm was."""
+    """A description of the plan, with its command and the swarm's confidence."""
     actions: tuple[Repair, ...] = ()
     done: bool = False
     """Whether the swarm itself has acted."""
     own_pids: frozenset[int] = frozenset()
-    """Runs that it has started."""
+    """The IDs of the processes that the swarm started."""
     said: tuple[str, ...] = ()
-    """What people said and ordered meanwhile."""
+    """The operators' notes and commands during the incident."""
     failed: bool = False
-    """Whether the swarm has tried to act, and could not."""
+    """Whether the swarm tried to act and failed."""
     times_observed: bool = True
     """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
 
     @property
     def fits(self) -> bool | None:
-        """Whether the swarm's own repair ended it; None where it did nothing, or it is not over."""
+        """Whether the swarm's own fix resolved the incident. None if it did not act or the incident is open."""
         if not self.done or not self.closed_ms:
             return None
         return self.status is IncidentStatus.RECOVERED
 
 
 class Accounts:
-    """Follows the log, incident by incident."""
+    """Follows the log and builds one report row per incident."""
 
     def __init__(self, council: Council, resources: Mapping[str, Binding]) -> None:
-        """Follow what ``council`` folds; ``resources`` tell which command a plan would run."""
+        """Follow the state machine ``council``. ``resources`` supplies the commands that plans would run."""
         self._council = council
         self._resources = resources
         self.found: dict[IncidentKey, Account] = {}
 
     def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
-        """Take in what followed from the next entry."""
+        """Process the events of the next entry."""
         for it in happenings:
             if isinstance(it.operation, Frozen | Thawed) and it.kind != "ignored":
                 for held in self._council.open_incidents:
@@ -95,7 +96,7 @@ class Accounts:
             self._see(self.found.get(incident.key), incident)
 
     def take(self, happenings: Sequence[Happening], time: Timestamp) -> None:
-        """Take in the next entry's events, allowing for a clock step before that entry."""
+        """Process the next entry's events, allowing for a clock step before that entry."""
         if time.step_ms:
             for account in (it for it in self.found.values() if not it.closed_ms):
                 account.opened_ms += time.step_ms
@@ -106,7 +107,7 @@ class Accounts:
                 self.found[it.incident].times_observed &= time.is_observed
 
     def since(self, since_ms: int) -> list[Account]:
-        """Every incident that was open after ``since_ms`` and that more than one agent saw."""
+        """Return the incidents that were open after ``since_ms`` and that more than one agent observed."""
         unseen = (IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED)
         return [
             it
@@ -126,7 +127,10 @@ class Accounts:
         self._hear(account, it)
 
     def _is_carried(self, chosen: Proposal, it: Happening) -> bool:
-        """Whether this vote leaves enough for it: a freeze puts the decision off, and votes come after one."""
+        """Check whether ``it`` is a vote after which ``chosen`` has enough support.
+
+        A freeze delays the decision, but voting continues during it.
+        """
         return it.kind == "assessed" and is_carried(chosen, self._council.genesis)
 
     def _hear(self, account: Account | None, it: Happening) -> None:
@@ -147,23 +151,23 @@ class Accounts:
         )
 
 
-# --- what happened instead --------------------------------------------------------------------------
+# --- What actually happened -----------------------------------------------------------------------
 
 
 class Instead(NamedTuple):
-    """What became of the services meanwhile, and whether that is what the swarm would have done."""
+    """What happened to the services during an incident, and whether it matches the swarm's plan."""
 
     words: tuple[str, ...]
     fits: bool | None
-    """None where nobody knows."""
+    """Whether it matches the plan. None if that is unknown."""
 
 
 def instead(
     account: Account, runs: Sequence[Run], now_ms: int, ours: Collection[int] = ()
 ) -> Instead:
-    """What others did while the incident was open, by the ``runs`` that the engine saw.
+    """Return what others did during the incident, according to the process changes in ``runs``.
 
-    ``ours`` are those that the swarm has started for any incident.
+    ``ours`` holds the IDs of the processes that the swarm started in any incident.
     """
     until_ms = account.closed_ms or now_ms
     before = {it.service: it for it in runs if it.seen_ms <= account.opened_ms}
@@ -193,7 +197,7 @@ def instead(
 
 
 def _is_done_by(action: Repair, change: tuple[Run, Run] | None) -> bool:
-    """Whether a service changed as ``action`` would have changed it."""
+    """Check whether the observed ``change`` is what ``action`` would have caused."""
     if change is None:
         return False
     before, after = change
@@ -203,7 +207,7 @@ def _is_done_by(action: Repair, change: tuple[Run, Run] | None) -> bool:
 
 
 class Fit(msgspec.Struct):
-    """How the plans with one repair at one service compare with what ended their incidents."""
+    """How often the plans for one fix on one service matched what resolved the incident."""
 
     fits: int = 0
     fails: int = 0
@@ -211,7 +215,7 @@ class Fit(msgspec.Struct):
 
 
 def tally(told: Iterable[tuple[Account, Instead]]) -> dict[tuple[str, str], Fit]:
-    """By service and repair, how often the swarm's plan was right."""
+    """Count how often the swarm's plan was right, by service and kind of fix."""
     found: dict[tuple[str, str], Fit] = {}
     for account, other in told:
         for action in account.actions:

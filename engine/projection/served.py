@@ -1,8 +1,8 @@
-"""Whether users are served, by the page that the engine asks as one of them (pure).
+"""Derives the status of the user-facing probes for the UI. No I/O.
 
-It is asked once a minute while all is well, so no count of the last seconds tells of it: what it answered
-last stands until the next answer. Nobody knows how users were served between two good ones: they were only
-found well. The agents ask it, too, and more often: what enough of them were answered since counts for more.
+The engine probes only once a minute while all is healthy, so the last result holds until the next
+one. Two successes say nothing about the time between them. The agents probe more often, and a newer
+result from enough of them takes precedence.
 """
 
 from collections import deque
@@ -23,9 +23,9 @@ __all__ = ["Served"]
 WELL, SLOW, FAILING, HANGING = "found well", "slow", "failing", "hanging"
 UNASKED = "no data"
 MAX_SUCCESS_AGE_MS = 120_000
-"""An older success is no evidence about the present: probes run several times a minute."""
+"""Maximum age of a success that still counts as current. Probes run several times a minute."""
 MOST_TRIED = 32
-"""Answers to agents that are remembered: each asks every few seconds while something is wrong."""
+"""Maximum number of agent probe results kept. During a failure each agent probes every few seconds."""
 _HEALTH = {
     WELL: Health.OK,
     SLOW: Health.WARN,
@@ -36,38 +36,38 @@ _HEALTH = {
 
 
 class _Answer(NamedTuple):
-    """What somebody was answered last."""
+    """The latest probe result of one agent or of the engine."""
 
     at_ms: int
     failing_ms: int
-    """Since when, as far as he was answered; 0 where users were served."""
+    """Since when this prober's requests have been failing, or 0 after a success."""
     took_ms: int
     by: str
-    """Empty for this process itself."""
+    """The agent that probed. Empty for the engine itself."""
 
 
 class Served:
-    """Remembers since when each such page answers as it does: the answers themselves are soon forgotten."""
+    """Tracks since when each user-facing probe has had its status, which outlives the raw results."""
 
     def __init__(self) -> None:
-        """Begin with none."""
+        """Start with no results."""
         self._since: dict[Link, tuple[Health, int]] = {}
         self._tried: deque[Tried] = deque(maxlen=MOST_TRIED)
         self._well_ms: dict[Link, int] = {}
-        """When users were served last."""
+        """The time of each probe's last success."""
         self._told_ms = 0
 
     def hear(self, tried: Tried) -> None:
-        """Take in how an agent was served."""
-        if tried not in self._tried:  # It is said again and again.
+        """Record an agent's probe result."""
+        if tried not in self._tried:  # Agents repeat their results.
             self._tried.append(tried)
 
     def told(
         self, rows: Mapping[str, LinkRow], window: SlidingWindow, now_ms: int, liars: int = 0
     ) -> dict[str, LinkRow]:
-        """``rows`` with what the pages say; a rehearsal's as they are, since its calls are counted.
+        """Return ``rows`` with the probe status filled in. Demo rows, which count real requests, are unchanged.
 
-        So many agents may be ``liars``: one more has to say the same.
+        Up to ``liars`` agents may be Byzantine, so one more than that must agree on a result.
         """
         found = dict(rows)
         if window.awaits_all:
@@ -103,7 +103,7 @@ class Served:
     def _answers_of(
         self, link: Link, series: LinkSeries, window: SlidingWindow, now_ms: int, enough: int
     ) -> list[_Answer]:
-        """The newest answers that ``enough`` were given alike; this process believes its own."""
+        """Return the newest results on which ``enough`` agents agree. The engine's own result suffices alone."""
         answers = [
             _Answer(min(it.at_ms, now_ms), it.failing_ms, it.took_ms, it.agent)
             for it in self._tried
@@ -119,7 +119,7 @@ class Served:
     def _judged(
         self, link: Link, answers: list[_Answer], series: LinkSeries, now_ms: int
     ) -> tuple[str, int]:
-        """What came of asking last, and since when that is so as far as the answers tell."""
+        """Return the probe's current status and the time since which the results show it."""
         if not answers:
             return UNASKED, series.last_ms or now_ms
         if answers[0].failing_ms:
@@ -139,7 +139,7 @@ class Served:
 
 
 def _alike(answers: Iterable[_Answer], enough: int) -> list[_Answer]:
-    """The newest that say the same, newest first, as soon as ``enough`` agents have said it, or this process."""
+    """Return the newest agreeing results, newest first: from ``enough`` agents, or from the engine."""
     well, ill = list[_Answer](), list[_Answer]()
     for it in sorted(answers, key=lambda it: -it.at_ms):
         alike = ill if it.failing_ms else well

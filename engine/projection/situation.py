@@ -1,7 +1,8 @@
-"""What the teller is told: every open incident in a few lines worth being woken for (pure).
+"""Builds the notifier's input: a short description of each open incident. No I/O.
 
-No agent alone can choose a word of it. Services are those of the manifest, signs those that f+1 agents
-named, a log line only one that the engine has read itself; the rest are typed values in words of ours.
+No single agent controls any of the text. Service names come from the manifest, anomalies must have
+been reported by f + 1 agents, and a log line is quoted only if the engine has read it too.
+Everything else is typed values in fixed phrases.
 """
 
 from collections.abc import Iterator, Mapping
@@ -46,7 +47,7 @@ CURRENT_LINE_MS = 30_000
 """A line that has not been logged for this long is quoted as a past error."""
 CONSOLE = "main.py console"
 
-"""Where a plan is there, and people decide."""
+"""The command with which a person reviews a plan and decides on it."""
 _AT_WORK = {
     IncidentStatus.OPEN: "looks for the cause",
     IncidentStatus.DIAGNOSED: "looks for a repair",
@@ -66,9 +67,9 @@ def troubles(
     now_ms: int = 0,
     feelings: Feelings | None = None,
 ) -> tuple[tuple[Trouble, ...], tuple[Alarm, ...]]:
-    """Everything that is wrong now: for the teller's own messages, and as ``[handover]`` tells it.
+    """Return all current failures, both for the notification channels and as ``[handover]`` alarms.
 
-    ``feelings`` know how many requests of users failed since each incident began.
+    ``feelings`` tracks how many user requests have failed since each incident began.
     """
     alarms = [*handed_over(council, window, now_ms, resources), *violated(council)]
     waiting = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
@@ -163,7 +164,7 @@ def _trouble(
 
 
 def _fault(account: Account) -> str:
-    """What is wrong, in words that are the same when it comes back."""
+    """Return a key for the fault that is the same if the fault recurs."""
     if account.suspects:
         best = account.suspects[0]
         return f"{best.service} {best.kind} {told_by(best)}".rstrip()
@@ -176,15 +177,15 @@ def _stage(incident: Incident) -> Stage:
     return Stage.MENDING if incident.status.is_automatic else Stage.PEOPLE
 
 
-# --- what is broken, and for whom -------------------------------------------------------------------
+# --- Symptoms and impact --------------------------------------------------------------------------
 
 
 def _impact(incident: Incident, council: Council, account: Account) -> Iterator[Fact]:
-    # An alert is told by its name.
+    # Alerts are listed separately, by name.
     named = UNNAMED_ALERT if account.alerts else "\n"
     signs = [it for it in account.signs if not it.startswith(named)]
     if signs:
-        # How much fails now stands in the title: what agents measured first would be another number.
+        # The title has the current failure rate. The agents' first measurement would contradict it.
         yield Fact("Broken", "; ".join(map(unmeasured, signs) if effect(account) else signs))
     subject = council.manifest.objective.subject
     callers = council.manifest.callers_of(incident.subject)[:MOST_NAMED]
@@ -195,7 +196,7 @@ def _impact(incident: Incident, council: Council, account: Account) -> Iterator[
         yield Fact("For", f"{', '.join(callers)}, which need{'s' if is_one else ''} it")
 
 
-# --- why --------------------------------------------------------------------------------------------
+# --- Cause ----------------------------------------------------------------------------------------
 
 
 def _cause(account: Account) -> Iterator[Fact]:
@@ -216,7 +217,7 @@ def _cause(account: Account) -> Iterator[Fact]:
 def _log_line(
     incident: Incident, account: Account, window: SlidingWindow | None, now_ms: int
 ) -> Iterator[Fact]:
-    """Quote the suspect's log line: as a past error once it has stopped or users are served again."""
+    """Quote the suspect's log line. Label it as a past error once it stops or users are served again."""
     line = account.suspects[0].line if account.suspects else ""
     diagnosis = incident.told_diagnosis
     if not line or window is None or diagnosis is None:
@@ -231,7 +232,7 @@ def _log_line(
     yield Fact(LOG_LINE if is_current else OLD_LOG_LINE, f"“{line}”")
 
 
-# --- what is done about it --------------------------------------------------------------------------
+# --- Response -------------------------------------------------------------------------------------
 
 
 def _swarm(
@@ -259,14 +260,17 @@ def _swarm(
 
 
 def _is_put_to_people(incident: Incident, stage: Stage) -> bool:
-    """Whether its plan is for them to allow or to carry out; under a freeze a yes mends nothing."""
+    """Check whether the plan is waiting for a person to approve or run it.
+
+    During a freeze an approval would have no effect.
+    """
     return stage is Stage.ASKS or incident.status is IncidentStatus.OBSERVED
 
 
 def _first(
     incident: Incident, stage: Stage, alarm: Alarm | None, council: Council, account: Account
 ) -> str:
-    """What somebody who was woken does first."""
+    """Return the first step for the person who was paged."""
     if stage is Stage.MENDING:
         return ""
     proposal = proposal_to_show(incident, council)
@@ -302,7 +306,7 @@ def _you(
 
 
 def _plan(proposal: Proposal, resources: Mapping[str, Binding], council: Council) -> Iterator[Fact]:
-    """A plan as somebody has to know it before he says yes."""
+    """Yield the facts that a person needs before approving a plan."""
     plan = proposal.plan
     more = f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
     yield Fact("Plan", commands_in_words(plan, resources, council.manifest))

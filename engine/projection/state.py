@@ -1,4 +1,4 @@
-"""Everything that a screen shows, put together (pure: time is handed in)."""
+"""Assembles the complete state that UI clients show. No I/O; the caller supplies the time."""
 
 from collections.abc import Mapping, Sequence
 from typing import Protocol
@@ -26,45 +26,45 @@ from engine.telemetry.source_register import SourceRegister
 from engine.vocabulary import AgentId, Entry, Tried, Vitals
 
 FLEET_EVERY_MS = 500
-"""Telemetry comes once a second: drawing it anew more often shows nothing new."""
+"""Interval for rebuilding the fleet rows. Telemetry arrives once a second, so more often is pointless."""
 SOURCES_EVERY_MS = 2_000
 MAX_NOTICES = 8
 LOST_MS = 5_000
-"""A quorum is called lost when it has been unwell for so long."""
+"""Time without enough healthy agents after which the quorum is reported as lost."""
 
 
 class Supervised(Protocol):
-    """What is asked of a supervisor's word on one process."""
+    """The supervisor's information about one process."""
 
     @property
     def name(self) -> str:
-        """An agent's id, for an agent."""
+        """The process name. For an agent it is the agent ID."""
         ...
 
     @property
     def pid(self) -> int:
-        """0 while it is down."""
+        """The process ID, or 0 while the process is down."""
         ...
 
     @property
     def restarts(self) -> int:
-        """How often it was started again."""
+        """The number of restarts."""
         ...
 
     @property
     def started_ms(self) -> int:
-        """Unix milliseconds of its newest start."""
+        """The time of the last start, in Unix milliseconds."""
         ...
 
 
 class Counting(Protocol):
-    """What is asked of the trace."""
+    """The part of the message trace that the UI needs: its count of dropped events."""
 
     dropped: int
 
 
 class Projection:
-    """Follows the log, the probe and the agents' vitals, and makes states of them."""
+    """Builds UI states from the log, the SLO probe, telemetry and the agents' vitals."""
 
     def __init__(
         self,
@@ -74,64 +74,64 @@ class Projection:
         register: SourceRegister | None = None,
         after: Epochs | None = None,
     ) -> None:
-        """Show ``council`` as it folds, and the fleet as ``window`` sees it.
+        """Build views of the state machine ``council`` and of the telemetry in ``window``.
 
-        ``resources`` are what the settings bind services to, which runs them; ``register`` knows what
-        the engine hears of each source; ``after`` is where the log has come to, if ``council`` does not
-        stand before its first entry.
+        ``resources`` holds the services' resource bindings. ``register`` has the status of each
+        telemetry source. ``after`` is the current log position, if ``council`` has already applied
+        entries.
         """
         self._register = register or SourceRegister()
         self._sources: tuple[int, dict[str, SourceRow]] = (0, {})
         self.questions = Questions(self._register.strangers)
-        """What people are asked about names in the telemetry."""
+        """The questions to the user about unknown service names in the telemetry."""
         self._council = council
         self._window = window
         self.story = Story(council, resources, after)
-        """What follows from the log alone."""
+        """The incident timelines, which are derived from the log alone."""
         self._probe = ProbeHistory(council.manifest.objective)
         self._heard: dict[AgentId, Heard] = {}
         self._agents = frozenset(member.id for member in council.genesis.agents)
         self._fleet: tuple[int, dict[str, ServiceRow], dict[str, LinkRow]] | None = None
         self._served = Served()
         self._ready_ms: int | None = None
-        """When a quorum was well last; none before the first time."""
+        """When a quorum of agents was last healthy. None before the first time."""
 
     @property
     def resources(self) -> Mapping[str, Binding]:
-        """What the settings bind services to now."""
+        """The services' current resource bindings."""
         return self.story.resources
 
     @resources.setter
     def resources(self, resources: Mapping[str, Binding]) -> None:
         self.story.resources = resources
 
-    # --- what comes in --------------------------------------------------------------------------
+    # --- Input ------------------------------------------------------------------------------------
 
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
-        """The council has applied the next entry, and this is what it made of it."""
+        """Process the next entry and the events that the state machine produced for it."""
         self.story.ordered(entry, happenings, received_ms)
 
     def probed(self, line: bytes) -> None:
-        """The SLO probe has written a line into its log."""
+        """Process one line of the SLO probe's log."""
         self._probe.add(line)
 
     def heard(self, vitals: Vitals, now_ms: int) -> None:
-        """An agent has said how it is; who is no member is not listened to."""
+        """Record an agent's vitals. Vitals from non-members are ignored."""
         if vitals.agent in self._agents:
             self._heard[vitals.agent] = Heard(vitals, now_ms)
 
     def tried(self, tried: Tried) -> None:
-        """An agent has said how it was served as one of the users."""
+        """Record an agent's result for a user-facing probe."""
         if tried.agent in self._agents:
             self._served.hear(tried)
 
     def news(self) -> list[Event]:
-        """Every timeline entry and batch since the last time, oldest first."""
+        """Return and clear the timeline entries and batches added since the last call, oldest first."""
         news = list(self.story.news)
         self.story.news.clear()
         return news
 
-    # --- what goes out --------------------------------------------------------------------------
+    # --- Output -----------------------------------------------------------------------------------
 
     def state(
         self,
@@ -142,7 +142,7 @@ class Projection:
         bus_dropped: int = 0,
         notices: Sequence[str] = (),
     ) -> ScreenState:
-        """What screens shall show now."""
+        """Return the state that UI clients should show now."""
         council, story = self._council, self.story
         self._window.forget_alerts(now_ms)
         services, links = self._fleet_rows(now_ms)
@@ -176,7 +176,7 @@ class Projection:
                 )
                 for it in beside(incident, council)
             },
-            # The engine itself asks seldom: what the agents have seen counts for more.
+            # The engine probes rarely, so the agents' findings take precedence.
             services=services if self._window.awaits_all else as_agents_see(services, council),
             links=links,
             agents=agents,
@@ -204,7 +204,7 @@ class Projection:
         return self._fleet[1], self._fleet[2]
 
     def _damped(self, swarm: SwarmRow, now_ms: int) -> SwarmRow:
-        """A quorum that is unwell for a moment, as in a view change, is not lost yet."""
+        """Keep reporting the swarm as ready through a short loss of quorum, such as a view change."""
         if swarm.ready:
             self._ready_ms = now_ms
         elif self._ready_ms is not None and now_ms - self._ready_ms < LOST_MS:
@@ -212,7 +212,7 @@ class Projection:
         return swarm
 
     def _notices(self, swarm: SwarmRow, now_ms: int) -> tuple[str, ...]:
-        """What a person must know; a swarm that has never been ready is starting, not lost."""
+        """Return the notices for the UI. A swarm that has never been ready is starting, not without quorum."""
         notices = []
         if self._ready_ms is not None and not swarm.ready:
             notices.append(f"quorum lost: fewer than {swarm.quorum} of {swarm.n} agents are well")
@@ -234,7 +234,7 @@ class Projection:
         return tuple(notices)
 
     def _planned_work(self) -> list[str]:
-        """What people work on, each order once."""
+        """Return one notice for each active maintenance command."""
         orders = {id(timed): timed for timed in self._council.planned.values()}
         return [f"{it.operator}: {describe(it.order)}" for it in orders.values()]
 

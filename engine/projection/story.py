@@ -1,4 +1,4 @@
-"""The timelines of the newest incidents, and the tail of the ledger (pure)."""
+"""Keeps the timelines of the most recent incidents, and the tail of the ledger. No I/O."""
 
 from collections import deque
 from collections.abc import Mapping, Sequence
@@ -39,36 +39,36 @@ from engine.vocabulary import (
 MAX_ENTRIES = 200
 MAX_BATCHES = 50
 MAX_NEWS = 65_536
-"""As many as the stream keeps."""
+"""Maximum number of events waiting to be sent. It equals the stream's own limit."""
 MAX_INCIDENTS = 8
-"""Incidents whose timelines are kept."""
+"""Maximum number of incidents whose timelines are kept."""
 MAX_OPERATIONS = 12
-"""Operations of one batch that are named; the others are counted."""
+"""Maximum number of operations listed for one batch. The rest are only counted."""
 _SAID_BY_ITS_CONSEQUENCE = frozenset({"certified", "elapsed", "probed", "acted on"})
 _NOT_SHOWN = frozenset({"entry-times", "probe-summary"})
 TOLERANCE_MS = 2_000
-"""A time of receipt that is this close to the agents' time stays, so that screens do not jump."""
+"""A time of receipt this close to the agents' time is kept, so that displayed times do not jump."""
 AWAIT_TIMES_MS = 3_000
-"""How long the end of an incident waits for the agents' times before it is notified."""
+"""How long to wait for the agents' times before notifying that an incident has closed."""
 _NO_PLAN = "nobody has a plan"
-"""Why the council ends an attempt in which nothing was proposed."""
+"""The reason that the state machine gives for ending an attempt without a proposal."""
 _SHORTER = {"awaiting approval": "asks"}
-"""Kinds stand in a narrow column."""
+"""Shorter names for event kinds, which are shown in a narrow column."""
 _KEPT = (
     *("_by_certificate", "_timelines", "_proven", "_convicted", "_batches"),
     *("opened_ms", "closed_ms", "certificates"),
     *("_reports", "_applied"),
 )
-"""What a story goes on from."""
+"""The attributes that are saved in a snapshot."""
 _EVERYWHERE = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
 )
 
 
 class Story:
-    """What happened, incident by incident.
+    """Builds the timeline of each incident from the log.
 
-    An entry first has its time of receipt, and is corrected when the agents' times for it follow.
+    An entry first gets its time of receipt, which is corrected when the agents' times for it arrive.
     """
 
     def __init__(
@@ -80,23 +80,23 @@ class Story:
         *,
         is_dated: bool = False,
     ) -> None:
-        """Follow what ``council`` folds.
+        """Follow the entries that ``council`` applies.
 
         Args:
-            council: the fold.
-            resources: what services are bound to.
-            after: where the log has come to, for a council that does not stand before its first entry.
-            most: incidents whose timelines are kept.
-            is_dated: whether entries come with their final times, which need no correction.
+            council: The state machine.
+            resources: The services' resource bindings.
+            after: The current log position, if ``council`` has already applied entries.
+            most: The maximum number of incidents whose timelines are kept.
+            is_dated: Whether entries arrive with their final times, which need no correction.
         """
         self._is_dated = is_dated
         self._reports: Reports = {}
         self._applied: dict[int, Timestamp] = {}
-        """The time that each of the newest entries has here."""
+        """The time currently assigned to each recent entry."""
         self._council = council
         self._most = most
         self.resources = resources
-        """What the settings bind services to now."""
+        """The services' current resource bindings."""
         self._epochs = (
             Epochs(Committee(council.genesis, council.verifier))
             if after is None
@@ -105,19 +105,19 @@ class Story:
         self._by_certificate: dict[Digest, IncidentKey] = {}
         self._timelines: dict[IncidentKey, deque[TimelineEntry]] = {}
         self._proven: frozenset[AgentId] = frozenset()
-        """Who was convicted up to the entry before this one."""
+        """The agents that were quarantined before the current entry."""
         self._convicted: tuple[str, ...] = ()
-        """Whom this entry convicts without saying so."""
+        """The agents that the current entry quarantines implicitly."""
         self._batches: deque[LedgerRow] = deque(maxlen=MAX_BATCHES)
         self.opened_ms: dict[IncidentKey, int] = {}
         self.closed_ms: dict[IncidentKey, int] = {}
         self.news: deque[Event] = deque(maxlen=MAX_NEWS)
-        """Entries and batches in the order in which they came, until somebody takes them."""
+        """The timeline entries and batches that the stream has not yet taken, in order of arrival."""
         self.certificates: dict[IncidentKey, Digest] = {}
-        """The newest complete certificate of each incident."""
+        """The digest of each incident's newest complete certificate."""
 
     def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
-        """Take in the next entry and what the council made of it."""
+        """Process the next entry and the events that the state machine produced for it."""
         self._epochs.take(entry)
         if not self._is_dated and self._council.law.fold >= EntryTimes.SINCE:
             self._take_times(entry, received_ms)
@@ -137,11 +137,11 @@ class Story:
             self._tell(happening, received_ms)
 
     def timeline(self, key: IncidentKey) -> tuple[TimelineEntry, ...]:
-        """What happened in an incident, oldest first."""
+        """Return an incident's timeline, oldest entry first."""
         return tuple(self._timelines.get(key, ()))
 
     def ledger(self) -> tuple[LedgerRow, ...]:
-        """The newest batches."""
+        """Return the most recent batches of the ledger."""
         return tuple(self._batches)
 
     def awaits_times(self, now_ms: int) -> bool:
@@ -153,7 +153,7 @@ class Story:
             for it in times
         )
 
-    # --- the agents' times ----------------------------------------------------------------------
+    # --- Time correction --------------------------------------------------------------------------
 
     def _take_times(self, entry: Entry, received_ms: int) -> None:
         genesis = self._council.genesis
@@ -173,7 +173,7 @@ class Story:
         self._reports.pop(entry.sequence_number - HORIZON, None)
 
     def _move_entry(self, number: int, by_ms: int) -> None:
-        """Move everything that happened in entry ``number``."""
+        """Shift the time of everything in entry ``number`` by ``by_ms``."""
         for key in self._timelines:
             self._move_incident(key, range(number, number + 1), by_ms)
         for place, batch in enumerate(tuple(self._batches)):
@@ -187,7 +187,7 @@ class Story:
                 self.news[place] = _moved(event, by_ms)
 
     def _step_clock(self, number: int, step_ms: int) -> None:
-        """Move the past of each incident that was open at a clock step before entry ``number``."""
+        """Shift the earlier times of each incident that was open at a clock step before entry ``number``."""
         for key, incident in self._council.incidents.items():
             is_open = not incident.status.is_closed or incident.closed_at >= number
             if key in self._timelines and incident.opened_at < number and is_open:
@@ -205,27 +205,27 @@ class Story:
         if key in self.closed_ms and incident.closed_at in numbers:
             self.closed_ms[key] += by_ms
 
-    # --- over a restart -------------------------------------------------------------------------
+    # --- Snapshots --------------------------------------------------------------------------------
 
     def state(self) -> bytes:
-        """All that a story needs to go on after the entry that it was told last."""
+        """Return a snapshot from which the timelines can continue after the last processed entry."""
         packer = Packer()
         parts = [self._epochs.head, self._epochs.kept(), *(getattr(self, it) for it in _KEPT)]
         packed = packer.pack(parts)
         return encode((_KEPT, list(packer.kinds.items()), packed))
 
     def resume(self, state: bytes) -> None:
-        """Go on from there, and tell once more what is still known.
+        """Restore a snapshot from ``state``, and queue its timeline entries and batches to be sent again.
 
         Raises:
-            Malformed: another release made it; nothing was changed.
+            Malformed: Another release made the snapshot. Nothing was changed.
         """
         try:
             names, kinds, packed = msgspec.msgpack.decode(state)
             head, epochs, *parts = cast("list[Any]", unpacker_of(dict(kinds))(packed))
         except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
             raise Malformed(f"timelines: {error}") from None
-        # Format 3 kept no times of agents.
+        # Snapshots of format 3 lack the agents' times.
         if tuple(names) not in (_KEPT, _KEPT[:-2]):
             raise Malformed("timelines have other parts in this release")
         self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
@@ -240,7 +240,7 @@ class Story:
         events = [*(Event(Lane.LEDGER, ledger=row) for row in self._batches), *told.values()]
         self.news = deque(sorted(events, key=_place_of), maxlen=MAX_NEWS)
 
-    # --- telling --------------------------------------------------------------------------------
+    # --- Timeline entries -------------------------------------------------------------------------
 
     def _tell(self, happening: Happening, at_ms: int) -> None:
         if happening.kind in _NOT_SHOWN:
@@ -262,7 +262,7 @@ class Story:
     def _meaning(
         self, happening: Happening, key: IncidentKey | None
     ) -> tuple[str, tuple[str, ...]]:
-        """What came of it, and whom it is about."""
+        """Return an event's outcome and the services or agents that it concerns."""
         operation = happening.operation
         if operation is not None:
             return outcome_of(operation), about(operation)
@@ -316,12 +316,13 @@ class Story:
             self.certificates[key] = certificate_digest(attempt.certificate.body)
 
     def _said(self, happening: Happening, key: IncidentKey | None) -> tuple[str, str, str] | None:
-        """Kind, author and words of a timeline entry; nothing where it deserves none."""
+        """Return the kind, author and text of an event's timeline entry, or None if it gets none."""
         kind, who, operation = happening.kind, str(happening.author), happening.operation
         if kind in _SAID_BY_ITS_CONSEQUENCE:
             return None
         if kind == "ignored":
-            # What agents say too late is no news; a person must learn that he was not heard.
+            # Late operations from agents are routine, but an operator must see that a command had
+            # no effect.
             if operation is None or happening.author not in self._council.genesis.operators:
                 return None
             tag = str(operation.__struct_config__.tag)
@@ -332,7 +333,7 @@ class Story:
                 operation = replace(operation, attempt=1)  # Nothing was tried yet.
             return kind, who, describe(operation)
         if kind == "attempt" and happening.note == _NO_PLAN:
-            return None  # Nothing was done: only that people get it is news.
+            return None  # Nothing was tried. Only the escalation is worth showing.
         return _SHORTER.get(kind, kind), "council", self._consequence(happening, key)
 
     def _consequence(self, happening: Happening, key: IncidentKey | None) -> str:
@@ -374,7 +375,7 @@ class Story:
 
 
 def _was_planned(incident: Incident | None) -> bool:
-    """Whether there was ever a plan for ``incident``."""
+    """Check whether any attempt of ``incident`` had a plan."""
     return incident is None or any(it.proposals for it in incident.attempts)
 
 

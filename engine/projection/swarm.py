@@ -1,4 +1,4 @@
-"""Agents and the swarm as a whole, from what they say of themselves and from who supervises them."""
+"""Builds the UI rows for the agents and the swarm, from agent vitals and the supervisor's data."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -10,23 +10,23 @@ from engine.stream.state import AgentRow, Health, SwarmRow
 from engine.vocabulary import AgentId, AuthorId, Vitals
 
 SILENT_MS = 4_000
-"""An agent speaks every second; after four it is not heard any more."""
+"""Silence after which an agent counts as down. Agents report every second."""
 
 
 class Heard(NamedTuple):
-    """An agent's newest word on itself, and when it came."""
+    """An agent's most recent vitals, and when they arrived."""
 
     vitals: Vitals
     at_ms: int
 
 
 class Process(NamedTuple):
-    """What the supervisor knows of an agent's process."""
+    """The supervisor's information about an agent's process."""
 
     pid: int
     restarts: int
     started_ms: int
-    """Unix milliseconds of its newest start."""
+    """The time of the last start, in Unix milliseconds."""
 
 
 def agent_rows(
@@ -36,7 +36,7 @@ def agent_rows(
     proposal: Proposal | None,
     now_ms: int,
 ) -> dict[str, AgentRow]:
-    """Every agent of genesis."""
+    """Return a row for each agent of the current epoch."""
     view = agreed_view(council, heard)
     primary = primary_of(council, view)
     proven, places = council.proven, amendments_of(council.genesis).places
@@ -70,7 +70,7 @@ def swarm_row(
     bus_dropped: int,
     trace_dropped: int,
 ) -> SwarmRow:
-    """The swarm as a whole."""
+    """Return the row that summarises the whole swarm."""
     genesis = council.genesis
     view = agreed_view(council, heard)
     well = sum(agent.health is Health.OK for agent in agents)
@@ -93,13 +93,13 @@ def swarm_row(
 
 
 def agreed_view(council: Council, heard: Mapping[AgentId, Heard]) -> int:
-    """The highest view that f+1 agents say they are in: at least one of them is honest."""
+    """Return the highest view that f + 1 agents report, so that at least one correct agent is in it."""
     views = sorted((word.vitals.view for word in heard.values()), reverse=True)
     return views[council.genesis.f] if len(views) > council.genesis.f else 0
 
 
 def primary_of(council: Council, view: int) -> AgentId:
-    """Who leads ``view``."""
+    """Return the agent that is the primary of ``view``."""
     return council.genesis.agents[view % council.genesis.n].id
 
 
@@ -114,9 +114,9 @@ def _health(
         return Health.BROKEN
     if word is None:
         return Health.UNKNOWN
-    # A start that is still to come is of before the clock was set back.
+    # A start time in the future dates from before the clock was set back.
     if process is not None and word.at_ms < process.started_ms <= now_ms:
-        return Health.UNKNOWN  # What its predecessor said of itself says nothing of this one.
+        return Health.UNKNOWN  # These vitals came from the previous process.
     if now_ms - word.at_ms > SILENT_MS:
         return Health.BROKEN
     return Health.OK if word.vitals.ready else Health.WARN
@@ -128,7 +128,7 @@ def _vote(agent: AgentId, proposal: Proposal | None) -> str:
 
 
 def _age_s(word: Heard | None, now_ms: int) -> float:
-    """In whole seconds, and 0 while all is as usual: a row shall change only when it says more."""
+    """Return the age of the vitals in whole seconds, or 0 if it is normal, so that rows rarely change."""
     if word is None:
         return 0.0
     age_s = (now_ms - word.at_ms) // 1000

@@ -1,4 +1,4 @@
-"""Services that people have started anew in vain, and where to look instead (pure)."""
+"""Detects a manual restart that did not help, and suggests where to look instead. No I/O."""
 
 from collections.abc import Iterable, Mapping
 
@@ -12,7 +12,7 @@ from engine.vocabulary import Alteration, Altered, ServiceName
 __all__ = ["started_in_vain"]
 
 SOON_MS = 10_000
-"""Who takes connections for so long and answers none of them is not merely slow to start."""
+"""A service that accepts connections but answers none for this long is not just slow to start."""
 CHANGED_MS = 3_600_000
 _BROUGHT = frozenset({Alteration.RELEASED, Alteration.CONFIGURED, Alteration.SCALED})
 
@@ -23,9 +23,9 @@ def started_in_vain(
     lives: Mapping[ServiceName, Iterable[Altered]],
     now_ms: int,
 ) -> tuple[str, str] | None:
-    """Why another start of ``service`` does not help, and what to do; None unless somebody has just tried that.
+    """Return a reason and a remedy if a recent restart of ``service`` did not help, otherwise None.
 
-    ``lives`` tell what was altered of late.
+    ``lives`` holds each service's recent changes.
     """
     view = window.life(service)
     if view is None or view.life.state not in STARTS or view.serving_ms:
@@ -49,7 +49,7 @@ def _newest(
     lives: Mapping[ServiceName, Iterable[Altered]],
     now_ms: int,
 ) -> str:
-    """What was changed last of ``service`` and of those that it calls, as far as the log knows."""
+    """Describe the last change that the log records for ``service`` or the services that it calls."""
     near = [
         it.name for it in window.manifest.service if service in window.manifest.callers_of(it.name)
     ]

@@ -1,1 +1,1 @@
-"""A run's folder as a whole: what lies in it, how much of it there may be, and how it is saved."""
+"""The data directory: which files it holds, their size limits, and backup and restore."""

@@ -1,6 +1,6 @@
-"""The form of a backup: a compressed tar file that begins with what it is, in JSON.
+"""The backup file format: a gzip-compressed tar file whose first member is a JSON header.
 
-Any ``tar`` reads it. Each of its files is whole, and the checksum over all of it comes last.
+Any ``tar`` can read it. Each member is a complete file, and the checksum of the whole archive comes last.
 """
 
 import gzip
@@ -22,50 +22,49 @@ HEADING = "backup.json"
 FORMAT = 1
 PIECE = 1 << 20
 SPARE_BYTES = 64 << 20
-"""What is left free on a disk that a backup is written to, or restored on: a file may grow while it is packed, and
-so have more than was announced."""
+"""Disk space to leave free for a backup or restore, because a file may grow while it is being packed."""
 HEAD_BYTES = 4 << 10
-"""What stands before each file: its name and length. ``tarfile`` keeps all of that in memory, however long it is."""
+"""Maximum size of a member's tar header. ``tarfile`` would load a header of any length into memory."""
 AHEAD_BYTES = 16 << 10
-"""``tarfile`` reads a record ahead, and fills up the last one."""
+"""Allowance for the record that ``tarfile`` reads ahead and for the padding of the last record."""
 READABLE = 0o644
-"""Public files are for everyone to read, and none is anyone's but its owner's to write."""
+"""The widest mode for a restored file: anyone may read a public file, but only its owner may write."""
 
 Told = Callable[[int], None]
-"""Hears how many bytes were written since it was told last."""
+"""A callback that receives the number of bytes processed since its last call."""
 
 
 class Heading(msgspec.Struct, frozen=True):
-    """What a backup says of itself."""
+    """The metadata at the start of a backup."""
 
     format: int
     name: str
-    """The cluster's."""
+    """The cluster's name."""
     cluster: str
     agents: int
     made_ms: int
-    """Unix milliseconds of the moment that it holds."""
+    """When the backup was taken, in Unix milliseconds."""
     run: str
-    """The folder that it was made of."""
+    """The path of the data directory that was backed up."""
     files: int
     size: int
-    """Bytes of all files together, unpacked."""
+    """The total uncompressed size of all files, in bytes."""
 
 
 class Writer:
-    """Adds files to an archive under way."""
+    """Adds files to a backup that is being written."""
 
     def __init__(self, archive: tarfile.TarFile, told: Told) -> None:
         self._archive = archive
         self._told = told
 
     def add(self, name: str, data: bytes, mode: int = PRIVATE) -> None:
-        """Add a small file."""
+        """Add a small file whose content is ``data``."""
         self._archive.addfile(_described(name, len(data), mode), io.BytesIO(data))
         self._told(len(data))
 
     def add_file(self, name: str, path: Path, mode: int = PRIVATE) -> None:
-        """Add the file at ``path`` as far as it goes now."""
+        """Add the file at ``path``, up to its current length."""
         with path.open("rb") as file:
             described = _described(name, path.stat().st_size, mode)
             self._archive.addfile(described, _Heard(file, self._told))
@@ -78,7 +77,7 @@ def _described(name: str, size: int, mode: int) -> tarfile.TarInfo:
 
 
 class _Heard(io.RawIOBase):
-    """A file that tells how much of it was read."""
+    """A file wrapper that reports how many bytes were read."""
 
     def __init__(self, file: BinaryIO, told: Told) -> None:
         self._file = file
@@ -92,8 +91,8 @@ class _Heard(io.RawIOBase):
 
 @contextmanager
 def writing(file: BinaryIO, heading: Heading, told: Told) -> Generator[Writer]:
-    """An archive that goes into ``file``; whole once the block has ended well."""
-    # The quickest: what is signed or hashed does not get much smaller.
+    """Write a backup to ``file``. It is complete when the ``with`` block ends without an error."""
+    # Use the fastest compression level, since signatures and hashes barely compress.
     with (
         gzip.GzipFile("", "wb", 1, file) as packed,
         tarfile.open(fileobj=packed, mode="w|", format=tarfile.PAX_FORMAT) as archive,
@@ -104,7 +103,7 @@ def writing(file: BinaryIO, heading: Heading, told: Told) -> Generator[Writer]:
 
 
 class _Announced(io.RawIOBase):
-    """What an archive unpacks to, as far as it has announced it; more is not unpacked."""
+    """A decompressing reader that refuses to return more data than the archive has declared."""
 
     def __init__(self, path: Path, packed: gzip.GzipFile) -> None:
         self._path = path
@@ -112,14 +111,14 @@ class _Announced(io.RawIOBase):
         self._room = AHEAD_BYTES + HEAD_BYTES
 
     def expect(self, size: int) -> None:
-        """Let a file of ``size`` bytes come, and what stands before the next one."""
+        """Allow a member of ``size`` bytes and the next member's header."""
         self._room += size + HEAD_BYTES
 
     def read(self, size: int = -1) -> bytes:
-        """The next bytes.
+        """Read up to ``size`` decompressed bytes.
 
         Raises:
-            Malformed: there are more than were announced.
+            Malformed: The archive has more data than it declared.
         """
         data = self._packed.read(size)
         self._room -= len(data)
@@ -129,13 +128,13 @@ class _Announced(io.RawIOBase):
 
 
 class Reader:
-    """The files of an archive, one after another."""
+    """Reads the files of a backup in sequence."""
 
     def __init__(self, path: Path, packed: _Announced, archive: tarfile.TarFile) -> None:
-        """Read the heading.
+        """Read the backup's header.
 
         Raises:
-            Malformed: it is no backup, or a newer program made it.
+            Malformed: The file is not a backup, or a newer release made it.
         """
         self._path = path
         self._packed = packed
@@ -156,12 +155,12 @@ class Reader:
         return b"" if file is None else file.read()
 
     def unpack(self, folder: Path, told: Told, only: str = "") -> None:
-        """Write the files whose paths begin with ``only`` into ``folder``, where none of them is yet.
+        """Extract the files whose paths begin with ``only`` into ``folder``, where they must not exist yet.
 
-        The checksum is checked over all files.
+        The checksum is always verified over all files.
 
         Raises:
-            Malformed: the archive is damaged, has more than it announced, or a file that belongs elsewhere.
+            Malformed: The archive is damaged, is larger than declared, or has a path outside the directory.
         """
         count, room = 0, self.heading.size + SPARE_BYTES
         while (member := self._archive.next()) is not None:
@@ -184,16 +183,16 @@ class Reader:
                     file.write(piece)
                     told(len(piece))
         while self._packed.read(PIECE):
-            pass  # The checksum stands at the end.
+            pass  # Read to the end to verify the checksum.
         if count != self.heading.files:
             raise _damaged(self._path)
 
 
 def _checked(path: Path, member: tarfile.TarInfo) -> PurePosixPath:
-    """Where a member goes below the run's folder.
+    """Return a member's path relative to the data directory.
 
     Raises:
-        Malformed: it is no file, or would lie elsewhere.
+        Malformed: The member is not a regular file, or its path leads outside the directory.
     """
     name = PurePosixPath(member.name)
     if (
@@ -219,10 +218,10 @@ def _damaged(path: Path) -> Malformed:
 
 @contextmanager
 def reading(path: Path) -> Generator[Reader]:
-    """The archive at ``path``.
+    """Open the backup at ``path`` for reading.
 
     Raises:
-        Malformed: it is damaged, or no backup.
+        Malformed: The file is damaged or is not a backup.
     """
     with path.open("rb") as file:
         if file.read(2) != b"\x1f\x8b":

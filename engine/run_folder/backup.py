@@ -1,4 +1,4 @@
-"""Saves a run's folder in one file, while its processes work or not."""
+"""Saves a data directory to a single file, whether or not the instance is running."""
 
 import os
 import secrets
@@ -19,19 +19,19 @@ from engine.run_folder.contents import MIB
 from engine.run_folder.snapshot import Moment, copy_database, files_below, hold, size_of
 
 Progress = Callable[[int, int], None]
-"""Hears how many bytes are done, and of how many."""
+"""A callback that receives the number of bytes done and the total."""
 _LEDGER_FILES = "engine/ledger."
-"""Begins the paths of the engine's ledger and its archives in a backup."""
+"""The path prefix of the engine's ledger and its archives in a backup."""
 
 
 def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Heading:
-    """Save the run at ``paths`` in the file ``target``, whole or not at all.
+    """Back up the data directory ``paths`` to the file ``target``, atomically.
 
     The new file is read back and verified before it replaces an older backup.
 
     Raises:
-        Malformed: there is no run, or no room, ``target`` is something else than an older backup, or the new
-            file does not verify.
+        Malformed: There is no instance or not enough space, ``target`` exists and is not a backup,
+            or the new file does not verify.
     """
     genesis = genesis_file.read(paths.genesis)
     _check_target(paths.root, target)
@@ -53,7 +53,7 @@ def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Headi
             files=len(moment.databases) + len(moment.read) + len(moment.large),
             size=moment.size,
         )
-        # A database is copied first and packed then.
+        # Databases count twice, because they are copied and then packed.
         heard = counting(moment.size + sum(databases), told)
         try:
             descriptor = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE)
@@ -80,7 +80,7 @@ def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Headi
 
 
 def _damage_in(backup: Path, genesis: genesis_file.Genesis) -> str:
-    """Read ``backup`` to its checksum and verify the engine's ledger in it. Return the damage, if any."""
+    """Verify the checksum of ``backup`` and the engine's ledger in it. Return a description of any damage."""
     with TemporaryDirectory(dir=backup.parent, prefix=f"{backup.name}.") as folder:
         try:
             with reading(backup) as written:
@@ -129,10 +129,10 @@ def _check_target(root: Path, target: Path) -> None:
 
 
 def check_room(folder: Path, needed: int) -> None:
-    """See to it that ``needed`` bytes fit.
+    """Check that the disk of ``folder`` has room for ``needed`` bytes.
 
     Raises:
-        Malformed: they do not; says how many are missing.
+        Malformed: It does not. The message gives the free and the required space.
     """
     free = shutil.disk_usage(folder).free
     if free < needed + SPARE_BYTES:
@@ -143,7 +143,7 @@ def check_room(folder: Path, needed: int) -> None:
 
 
 def counting(total: int, told: Progress) -> Callable[[int], None]:
-    """Adds up what it hears for ``told``."""
+    """Return a callback that adds up byte counts and reports the running total to ``told``."""
     done = 0
 
     def heard(more: int) -> None:

@@ -1,7 +1,7 @@
-"""Every file of a run's folder: what it holds, who keeps it small, and whether a backup has it (pure).
+"""Lists every file of a data directory, with its content, size limit and backup status. No I/O.
 
-The names are those of ``engine.paths``; ``tests/fleet/test_backup.py`` walks the folder of a real run and fails
-for a file that is missing here.
+The names match ``engine.paths``. ``tests/fleet/test_backup.py`` walks the data directory of a real
+instance and fails for any file that is missing here.
 """
 
 import re
@@ -11,29 +11,29 @@ from typing import NamedTuple
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 LOG_BYTES = 8 * MIB
-"""Of one log; when it is longer, it becomes the older one beside it, which it replaces."""
+"""Maximum size of a log. A longer log is rotated, which replaces the previous rotated file."""
 OLDER = ".1"
-"""Ends the name of that one."""
+"""The file name suffix of a rotated log."""
 
 _SIDE = re.compile(r"-(wal|shm|journal)$")
-"""What SQLite has beside a file belongs to it."""
+"""Matches SQLite's auxiliary files, which count as part of their database."""
 _SCRATCH = re.compile(r"\.[0-9a-f]{8}$")
-"""So does what a killed process left of a file that it was replacing (``engine.files``)."""
+"""Matches a temporary file that a killed process left while replacing a file (``engine.files``)."""
 
 
 class Kind(NamedTuple):
-    """One kind of file."""
+    """One kind of file in the data directory."""
 
     pattern: str
-    """Its path in the run's folder; ``**`` at the end stands for a whole folder."""
+    """A path pattern relative to the data directory. A trailing ``**`` matches a whole directory."""
     holds: str
     limit: int | None
-    """The most bytes that one such file, or the folder, may have; None where it grows with the log."""
+    """Maximum size in bytes of one such file or directory. None if it grows with the ledger."""
     bounded_by: str
     in_backup: bool = True
-    """False for what is remade by itself, or says nothing once its process is gone."""
+    """False for files that are recreated automatically, or are meaningless without their process."""
     is_log: bool = False
-    """Whether the engine cuts it off (``engine.run_folder.logs``)."""
+    """Whether the engine rotates it (``engine.run_folder.logs``)."""
 
 
 def _log(pattern: str, holds: str) -> Kind:
@@ -111,20 +111,20 @@ KINDS = (
 
 
 def kind_of(path: str) -> Kind | None:
-    """The kind of the file at ``path`` in a run's folder; None for one that no part of a run makes."""
+    """Return the kind of the file at the relative ``path``, or None if no component creates such a file."""
     name = own_name(path)
     return next((kind for kind in KINDS if _fits(name, kind.pattern)), None)
 
 
 def own_name(path: str) -> str:
-    """The file to which that at ``path`` belongs: most belong to themselves."""
+    """Return the main file's path for an auxiliary, temporary or rotated file, otherwise ``path``."""
     name = _SCRATCH.sub("", _SIDE.sub("", path))
     older = name.removesuffix(OLDER)
     return older if older.endswith((".err", ".out")) else name
 
 
 def is_temporary(path: str) -> bool:
-    """Whether it is a part of another file that says nothing on its own."""
+    """Check whether ``path`` is an auxiliary or temporary file that is useless by itself."""
     return bool(_SIDE.search(path) or _SCRATCH.search(path))
 
 
@@ -138,7 +138,7 @@ def _fits(name: str, pattern: str) -> bool:
 
 
 class Use(NamedTuple):
-    """How much one file, or one folder that counts as a whole, takes."""
+    """The disk usage of one file, or of one directory that is counted as a whole."""
 
     name: str
     kind: Kind | None
@@ -146,25 +146,25 @@ class Use(NamedTuple):
 
     @property
     def is_over(self) -> bool:
-        """Whether it has more than it may; a log has an older one beside it."""
+        """Whether the size exceeds the limit. A log may use twice its limit, for the rotated file."""
         if self.kind is None or self.kind.limit is None:
             return False
         return self.size > self.kind.limit * (2 if self.kind.is_log else 1) + MIB
 
 
 class Share(NamedTuple):
-    """How much all files of one kind take."""
+    """The total disk usage of all files of one kind."""
 
     name: str
     files: int
     size: int
     kind: Kind | None
     is_over: bool
-    """Whether one of them has more than it may."""
+    """Whether any of the files exceeds its limit."""
 
 
 def shares(found: Iterable[Use]) -> list[Share]:
-    """``found`` by kind, the largest first; what no part of a run makes stands for itself."""
+    """Group the usage in ``found`` by kind, largest first. Each unknown file is its own group."""
     alike: dict[str, list[Use]] = {}
     for use in found:
         alike.setdefault(use.name if use.kind is None else use.kind.pattern, []).append(use)
@@ -182,7 +182,7 @@ def shares(found: Iterable[Use]) -> list[Share]:
 
 
 def uses(sizes: Iterable[tuple[str, int]]) -> list[Use]:
-    """What takes how much of a run's folder, the largest first, from the sizes of its files."""
+    """Compute the usage of each file or directory from pairs of path and size, largest first."""
     found: dict[str, int] = {}
     kinds: dict[str, Kind | None] = {}
     for path, size in sizes:

@@ -1,4 +1,4 @@
-"""Whether the disk of a run has room: when people are told, and when votes stop (pure)."""
+"""Decides when the data directory's disk is low enough to notify, or too full for voting. No I/O."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -7,22 +7,22 @@ from engine.files import FULL_BYTES
 from engine.run_folder.contents import GIB, KIB, MIB, Use
 
 LOW_SHARE = 10
-"""People are told when less than one part in so many is free …"""
+"""A notification is sent when less than 1/``LOW_SHARE`` of the disk is free."""
 LOW_BYTES = 4 * GIB
-"""… but no sooner than at this: there is time to make room then, however fast logs grow."""
+"""Upper limit of the low-space threshold. This leaves time to free space however fast logs grow."""
 
 
 class Space(NamedTuple):
-    """A file system, in bytes."""
+    """The free and total size of a file system, in bytes."""
 
     free: int
     total: int
 
 
 def bound_of(space: Space) -> int:
-    """The bound that free space fell below last; 0 while there is plenty.
+    """Return the lowest threshold that the free space is below, or 0 if there is enough space.
 
-    Each is half of the one before, so that what is told does not change with every byte.
+    Each threshold is half of the previous one, so that the message does not change with every byte.
     """
     bound = max(min(space.total // LOW_SHARE, LOW_BYTES), 4 * FULL_BYTES)
     if space.free >= bound:
@@ -33,7 +33,7 @@ def bound_of(space: Space) -> int:
 
 
 def in_words(size: int) -> str:
-    """A number of bytes for people."""
+    """Format a number of bytes with a binary unit."""
     for unit, name in ((GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")):
         if size >= unit:
             return f"{size / unit:.1f} {name}" if size < 10 * unit else f"{size // unit} {name}"
@@ -41,7 +41,7 @@ def in_words(size: int) -> str:
 
 
 def trouble_in_words(space: Space, root: str) -> str:
-    """What a low disk means for the run in ``root``; empty while there is plenty."""
+    """Describe the effect of low disk space on the instance in ``root``. Return "" if there is enough."""
     # True wherever the agents run: those on other nodes do not use this disk.
     effect = (
         "agents on this node vote on nothing, and repairs stop unless other nodes have a quorum"
@@ -54,7 +54,7 @@ def trouble_in_words(space: Space, root: str) -> str:
 
 
 def remedy_in_words(uses: Sequence[Use], root: str) -> str:
-    """What to do about it; ``uses`` begins with the largest file."""
+    """Return advice for freeing disk space. ``uses`` must be sorted with the largest file first."""
     total = sum(it.size for it in uses)
     largest = f", most of it {uses[0].name} ({in_words(uses[0].size)})" if uses else ""
     return f"make room there; the run itself has {in_words(total)}{largest}: main.py doctor --run-dir {root}"

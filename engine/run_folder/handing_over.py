@@ -1,7 +1,7 @@
-"""Gives a run's folder to the user who watches, but for what only the actuator's user may change.
+"""Gives the data directory to the unprivileged engine user, except for the actuator's files.
 
-Who watches can then neither read the operator's key, nor change the settings, which name commands that
-the actuator runs, nor look into the actuator's folder.
+That user can then not read the operator key or the actuator's directory. It also cannot change the
+settings, which name the commands that the actuator runs.
 """
 
 import os
@@ -14,13 +14,13 @@ from engine.paths import RunPaths
 __all__ = ["hand_over", "take_back"]
 
 SHARED = 0o1771
-"""The run's own folder: its group may add files, and nobody may replace another's."""
+"""The data directory's mode: its group may add files, and nobody may replace another user's file."""
 
 
 def hand_over(paths: RunPaths, user: int, group: int) -> None:
-    """Let ``user`` run engine and agents at ``paths``, which stays this process's own otherwise."""
+    """Let ``user`` run the engine and the agents in ``paths``. The protected files keep their owner."""
     kept = {paths.actuator, paths.settings, paths.manifest, paths.policy, paths.operator_key}
-    # Into the file that it names the operator's own commands write.
+    # Operator commands write to the file that ``settings_place`` names, so protect it too.
     kept |= {paths.settings_place, paths.other_names}
     _give(paths.root, user, group, kept)
     for path in kept - {paths.actuator, paths.operator_key}:
@@ -31,7 +31,7 @@ def hand_over(paths: RunPaths, user: int, group: int) -> None:
 
 
 def take_back(paths: RunPaths) -> None:
-    """Let this process's user be the only one again."""
+    """Make the current user the sole owner of the data directory again."""
     if paths.root.is_dir() and stat.S_IMODE(paths.root.stat().st_mode) == SHARED:
         _give(paths.root, os.geteuid(), os.getegid(), set())
         os.chown(paths.root, os.geteuid(), os.getegid())
@@ -39,12 +39,12 @@ def take_back(paths: RunPaths) -> None:
 
 
 def _give(folder: Path, user: int, group: int, kept: set[Path]) -> None:
-    """Change whose all below ``folder`` is, but what is ``kept``; links are not followed."""
+    """Change the owner of everything below ``folder`` except ``kept``, without following symlinks."""
     for parent, folders, files in os.walk(folder):
         here = Path(parent)
         folders[:] = [name for name in folders if here / name not in kept]
         for name in (*folders, *files):
             if here / name not in kept:
-                # A process that is just ending takes its sockets away.
+                # An exiting process may remove its sockets meanwhile.
                 with suppress(FileNotFoundError):
                     os.lchown(here / name, user, group)

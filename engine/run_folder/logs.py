@@ -1,4 +1,4 @@
-"""Cuts off logs that grow: what a process writes goes on in the same file, and the rest lies beside it."""
+"""Rotates large logs by copying and truncating them, so that writers keep using the same file."""
 
 import os
 import shutil
@@ -9,9 +9,9 @@ from engine.run_folder.contents import LOG_BYTES, OLDER, kind_of
 
 
 def cut_off(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES) -> list[str]:
-    """Make each log of a run's folder that has over ``most`` bytes the older one; returns their names.
+    """Rotate each log in the data directory that is larger than ``most`` bytes, and return their names.
 
-    Whoever writes has the file open and appends to it, so it is emptied instead of renamed.
+    The writer has the file open for appending, so it is copied and truncated instead of renamed.
     """
     cut = []
     for name, size in sizes:
@@ -23,7 +23,7 @@ def cut_off(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES)
         try:
             shutil.copyfile(path, older)
         except OSError:
-            # There is no room for it: the log is what can be done without.
+            # There is no space for the copy. Discard the old log lines.
             older.unlink(missing_ok=True)
         os.truncate(path, 0)
         cut.append(name)

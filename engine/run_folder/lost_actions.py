@@ -1,7 +1,6 @@
-"""Actions that may have been carried out after a backup was made: nobody knows, and the journal says so.
+"""Marks actions that may have run after a backup was taken as unknown in the actuator's journal.
 
-The actuator reports them as unknown, and the council looks at the fleet anew instead of having them done
-a second time.
+The actuator reports their outcome as unknown, so the swarm checks the fleet again instead of repeating them.
 """
 
 from collections.abc import Iterator
@@ -17,7 +16,7 @@ WHY = "it may have been done after the backup from which this run was restored"
 
 
 def note_lost_actions(council: Council, journal: Journal, now_ms: int) -> int:
-    """Note every step that was allowed and has no outcome in the log; returns how many there are."""
+    """Record each authorised step that has no outcome in the log, and return the number of such steps."""
     count = 0
     for incident, order in _allowed(council):
         attempt = incident.attempt
@@ -29,14 +28,14 @@ def note_lost_actions(council: Council, journal: Journal, now_ms: int) -> int:
             if entry is None:
                 journal.intend(key, order, now_ms, 0)
             report = entry.report if entry is not None else None
-            # What the journal knows is told again: the log may have lost that it was told.
+            # Report a known outcome again, since the restored log may lack the first report.
             journal.finish(key, report or Report(OutcomeKind.UNKNOWN, reason=WHY), 0)
             count += 1
     return count
 
 
 def _allowed(council: Council) -> Iterator[tuple[Incident, Order]]:
-    """What agents would have carried out now, or as soon as all of them have signed it."""
+    """Yield the actions that are certified, or decided and only waiting for signatures."""
     for incident in council.open_incidents:
         attempt, live = incident.attempt, incident.attempt.live
         certificate = attempt.certificate

@@ -1,4 +1,4 @@
-"""Makes a run's folder of a backup, in which nothing that was said or done since is said or done twice."""
+"""Restores a data directory from a backup, so that no later vote or action is repeated."""
 
 from contextlib import closing, suppress
 from pathlib import Path
@@ -24,29 +24,30 @@ from engine.signing import Ed25519Verifier
 
 
 class Restored(NamedTuple):
-    """What was restored."""
+    """A summary of a restored backup."""
 
     heading: Heading
     entries: int
-    """Of the ledger that has the most."""
+    """The number of entries in the longest ledger."""
     open_incidents: int
     lost_actions: int
-    """Steps that may have been carried out since, of which nobody knows."""
+    """The number of steps that may have been executed after the backup, with an unknown outcome."""
     frozen: bool
-    """Whether automation was stopped in that moment."""
+    """Whether automation was frozen when the backup was taken."""
     ledger_damage: str = ""
-    """What is wrong with the engine's ledger. Only a forced restore has any."""
+    """A description of damage in the engine's ledger. It can be non-empty only after a forced restore."""
 
 
 def restore(
     archive: Path, run: Path, now_ms: int, told: Progress, *, force: bool = False
 ) -> Restored:
-    """Make the new folder ``run`` of a backup, whole or not at all.
+    """Create the data directory ``run`` from the backup ``archive``, atomically.
 
-    With ``force``, a backup is restored even if the engine's ledger in it has a gap or other damage.
+    With ``force``, the backup is restored even if the engine's ledger in it has a gap or other damage.
 
     Raises:
-        Malformed: the folder is not empty, the clock is behind, or the backup is damaged or none.
+        Malformed: The directory is not empty, the clock is behind the backup's time, or the file is
+            not an intact backup.
     """
     if run.exists() and (not run.is_dir() or any(run.iterdir())):
         raise Malformed(
@@ -63,7 +64,7 @@ def restore(
         check_room(run.parent, heading.size)
         with whole_folder(run) as scratch:
             paths = RunPaths(scratch).make()
-            # Reading the log takes about as long again.
+            # Unpacking is half of the progress. Replaying the log takes about as long.
             backup.unpack(scratch, counting(heading.size, lambda done, all_: told(done, 2 * all_)))
             damage = _ledger_damage(paths)
             if damage and not force:
@@ -83,16 +84,17 @@ def _ledger_damage(paths: RunPaths) -> str:
 
 
 def _renounce(paths: RunPaths, view: int) -> None:
-    """Have every agent leave the views in which it may have voted since: all votes of that time are lost.
+    """Make each agent abandon all views in which it may have voted since the backup. Those votes are lost.
 
-    Views rise by one in some hundred milliseconds at most, so none has come as far as the milliseconds
-    since 1970, and each restore leaves those that the last one brought.
+    ``view`` is the current Unix time in milliseconds. A view change takes at least about 100 ms, so
+    no view has reached that number, and each restore also skips the views that followed the
+    previous one.
     """
     for votes in sorted(paths.agents.glob("*/votes")):
         try:
             log = VoteLog(votes, may_begin=False)
         except VotesDamaged:
-            continue  # Its agent refuses to start with it, and says what to do.
+            continue  # The agent will refuse to start and explain the fix.
         try:
             log.append((Renounced(view),))
         finally:
@@ -100,7 +102,7 @@ def _renounce(paths: RunPaths, view: int) -> None:
 
 
 def _look_through(paths: RunPaths, heading: Heading, now_ms: int, told: Progress) -> Restored:
-    """Read the log as an engine does when it starts, and note what may have been done since."""
+    """Replay the restored ledgers as at startup, and mark the actions that may have run since."""
     genesis, verifier = genesis_file.read(paths.genesis), Ed25519Verifier()
     rules, manifest = check_pins(genesis, paths.policy, paths.manifest)
     council = Council(genesis, rules, manifest, verifier, convicts(verifier))

@@ -1,8 +1,9 @@
-"""One moment of a run's folder, whether its processes work meanwhile or not.
+"""Takes a consistent snapshot of a data directory, even while its processes are running.
 
-Ledgers are held still first and the rest is read after them, as if the machine had lost its power then:
-whatever a ledger holds is certified in the votes of a quorum, and agents go on from that by themselves
-(``docs/adr/0005``). A ledger that the votes have left behind would not do: then both are taken anew.
+The ledgers are pinned first and the other files are read afterwards, as if the machine had lost
+power at that moment. Everything in a ledger is backed by a quorum's votes, and agents recover from
+that state by themselves (``docs/adr/0005``). If an agent's votes are ahead of its ledger, the
+snapshot is taken again.
 """
 
 import os
@@ -20,28 +21,28 @@ from engine.run_folder.contents import is_temporary, kind_of
 
 SQLITE = b"SQLite format 3\0"
 TRIES = 100
-"""Agents settle a checkpoint every few seconds at most, and both are read within milliseconds."""
+"""Maximum number of attempts. Checkpoints are at least seconds apart, and an attempt takes milliseconds."""
 HELD_BYTES = 1 << 20
-"""Files up to this size are read at once with the votes; larger ones when their turn comes."""
+"""Files up to this size are read immediately, with the votes. Larger ones are read when they are packed."""
 
 Pages = Callable[[int], None]
-"""Hears how many bytes have been copied since it was told last."""
+"""A callback that receives the number of bytes copied since its last call."""
 
 
 class Moment(NamedTuple):
-    """What a run's folder held at one moment."""
+    """The contents of a data directory at one point in time."""
 
     databases: Mapping[str, sqlite3.Connection]
-    """By path in the folder; each goes on seeing what it held then."""
+    """Open read transactions by relative path. Each keeps seeing the database as it was at the snapshot."""
     read: Mapping[str, bytes]
     large: tuple[str, ...]
-    """Files that are written once, or whose end may be cut off."""
+    """Paths of large files that are read later. They are written once, or tolerate a truncated end."""
     size: int
-    """Bytes of all of it."""
+    """The total size in bytes."""
 
 
 def files_below(root: Path) -> Iterator[tuple[str, int]]:
-    """Path in the folder and size of every file in it; sockets and links are none."""
+    """Yield the relative path and size of every regular file below ``root``."""
     for folder, _, names in os.walk(root):
         for name in sorted(names):
             path = Path(folder, name)
@@ -54,7 +55,7 @@ def files_below(root: Path) -> Iterator[tuple[str, int]]:
 
 
 def kept_files(root: Path) -> list[str]:
-    """What a backup of the folder holds: all but what is remade by itself."""
+    """Return the files that belong in a backup: all except temporary and automatically recreated ones."""
     return [
         path
         for path, _ in files_below(root)
@@ -64,10 +65,10 @@ def kept_files(root: Path) -> list[str]:
 
 @contextmanager
 def hold(root: Path) -> Generator[Moment]:
-    """One moment of the run's folder ``root``, for as long as it takes to copy it.
+    """Take a snapshot of the data directory ``root``, which stays valid inside the ``with`` block.
 
     Raises:
-        Malformed: a file of it is damaged, or its agents never stood still for long enough.
+        Malformed: A file is damaged, or the agents were too busy for a consistent snapshot.
     """
     for _ in range(TRIES):
         with ExitStack() as held:
@@ -79,7 +80,7 @@ def hold(root: Path) -> Generator[Moment]:
 
 
 def _ledgers_first(root: Path) -> Iterator[str]:
-    """Yield the ledgers, and list the other files only then: a ledger may name an archive that is a moment old."""
+    """Yield the ledgers, and only then list the other files, since a ledger may refer to a new archive."""
     yield from (name for name in kept_files(root) if name.endswith("/ledger.sqlite"))
     yield from (name for name in kept_files(root) if not name.endswith("/ledger.sqlite"))
 
@@ -88,7 +89,7 @@ def _look(root: Path, held: ExitStack) -> Moment:
     databases: dict[str, sqlite3.Connection] = {}
     others: list[str] = []
     size = 0
-    # What was done is read after what was decided: nothing that a ledger holds is missing then.
+    # Read the ledgers first, so that the other files contain everything that the ledgers refer to.
     for name in _ledgers_first(root):
         with (root / name).open("rb") as file:
             is_database = file.read(len(SQLITE)) == SQLITE
@@ -112,7 +113,7 @@ def _look(root: Path, held: ExitStack) -> Moment:
 
 
 def _still(path: Path) -> sqlite3.Connection:
-    """A connection that goes on seeing what the file at ``path`` holds now."""
+    """Open a read transaction that keeps seeing the database at ``path`` as it is now."""
     try:
         database = sqlite3.connect(path.absolute().as_uri() + "?mode=rw", uri=True)
         database.execute("PRAGMA query_only=ON")
@@ -124,7 +125,7 @@ def _still(path: Path) -> sqlite3.Connection:
 
 
 def size_of(database: sqlite3.Connection) -> int:
-    """Bytes of what it sees."""
+    """Return the size in bytes of the database, as this connection sees it."""
     (pages,), (page,) = (
         database.execute(f"PRAGMA {name}").fetchone() for name in ("page_count", "page_size")
     )
@@ -132,7 +133,7 @@ def size_of(database: sqlite3.Connection) -> int:
 
 
 def _left_behind(moment: Moment) -> bool:
-    """Whether an agent's votes rest on entries that its ledger did not have yet."""
+    """Check whether any agent's votes depend on entries that its ledger in the snapshot lacks."""
     for name, data in moment.read.items():
         folder, _, file = name.rpartition("/")
         ledger = moment.databases.get(f"{folder}/ledger.sqlite")
@@ -141,7 +142,7 @@ def _left_behind(moment: Moment) -> bool:
         try:
             records, _ = parsed(data) if data.startswith(MAGIC) else ((), 0)
         except DamagedAt:
-            continue  # Its agent says so when it starts; the others are worth a backup.
+            continue  # The agent reports this at startup. Back up the others anyway.
         settled = [it.checkpoint.sequence_number for it in records if isinstance(it, Settled)]
         (last,) = ledger.execute("SELECT max(sequence_number) FROM entries").fetchone()
         if max(settled, default=0) > (last or 0):
@@ -150,7 +151,7 @@ def _left_behind(moment: Moment) -> bool:
 
 
 def copy_database(source: sqlite3.Connection, target: Path, told: Pages) -> None:
-    """Write what ``source`` sees into a new SQLite file, whole."""
+    """Copy the database, as ``source`` sees it, into the new SQLite file ``target``."""
     (page,) = source.execute("PRAGMA page_size").fetchone()
     left: list[int] = []
 

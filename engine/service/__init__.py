@@ -1,4 +1,4 @@
-"""The engine's own process: it follows the log, shows it to screens, and passes on what operators order."""
+"""The engine's server process: follows the log, serves UI clients and relays operator commands."""
 
 from engine.former_names import offering
 

@@ -1,8 +1,8 @@
-"""The engine's part in replacing an agent: it starts a successor, and ends whoever is replaced.
+"""The engine's part in replacing an agent: it starts the successor and stops the old process.
 
-It decides nothing: the operator's signed order goes into the log, the old quorum orders it, and the
-epoch that follows says whose key counts. What the engine has to know after a crash is in the ledger
-and in the successors' folders.
+The engine makes no decisions. The operator's signed command goes into the log, the old quorum
+commits it, and the next epoch's configuration says which key is valid. After a crash, the engine
+recovers its state from the ledger and the successors' directories.
 """
 
 import asyncio
@@ -63,16 +63,16 @@ from engine.vocabulary import (
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
 
 ANSWER_S = 0.2
-"""Until the engine ends that was asked to start anew: its answer is out by then."""
+"""Delay before the engine restarts on request, so that its reply is sent first."""
 
 log = structlog.get_logger()
 
 Relay = Callable[[Submission, bytes], str]
-"""Brings a signed submission into the log; why not, empty when it is on its way."""
+"""A function that submits a signed submission to the log. It returns "" or the reason for refusal."""
 
 
 def agent_child(paths: RunPaths, agent: AgentId, generation: int, name: str) -> Child:
-    """The process of an agent, or of one of its successors, called ``name`` among the engine's."""
+    """Return the child process definition for one generation of an agent, supervised as ``name``."""
     argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(paths.root), "--id", agent]
     if generation:
         argv += ["--generation", str(generation)]
@@ -85,9 +85,9 @@ def agent_children(
     constitution: Genesis | None,
     elsewhere: Collection[AuthorId],
 ) -> list[Child]:
-    """Whoever is in office, and the newest successor that still waits, of each agent.
+    """Return the child processes for each agent's active generation and its newest waiting successor.
 
-    An agent ``elsewhere`` is started by somebody else; its successors are started here.
+    Agents in ``elsewhere`` are started externally, but their successors are started here.
     """
     children = []
     for agent in agents:
@@ -106,7 +106,7 @@ def _waiting_name(agent: AgentId) -> str:
 
 
 class Replacements:
-    """Successors under way, and the charters that begin epochs."""
+    """Manages successor agents, stores new epoch configurations, and answers operator requests."""
 
     def __init__(
         self,
@@ -117,7 +117,7 @@ class Replacements:
         clock: Clock,
         relay: Relay,
     ) -> None:
-        """Act for the engine of the run at ``paths``; ``replay`` has folded its ledger."""
+        """Set up for the instance at ``paths``. ``replay`` has already applied its ledger."""
         self._paths = paths
         self._replay = replay
         self._verifier = verifier
@@ -125,7 +125,7 @@ class Replacements:
         self._clock = clock
         self._relay = relay
         self._keys = replay.council.genesis.agent_keys()
-        """Whose processes are called by their agents' names."""
+        """The public keys of the processes that currently run under the agents' names."""
         self._objections: dict[AgentId, str] = {}
         self._configuring = Configuring(replay)
         self._fates = Fates(replay)
@@ -135,16 +135,16 @@ class Replacements:
             self._note_beginning(began)
         self._tasks: set[asyncio.Task[None]] = set()
         self.ready: Callable[[AgentId], bool] = lambda _: False
-        """Whether an agent says that it is well."""
+        """Returns whether an agent reports itself as healthy."""
         self.older: Callable[[], Sequence[AgentId]] = lambda: ()
-        """Agents of a release that does not know the newest format."""
+        """Returns the agents whose release does not support the newest ledger format."""
         self.fault_budget: Callable[[], int] = lambda: 0
         self.writes = RetriedWrites()
 
-    # --- what the log says ----------------------------------------------------------------------
+    # --- Log events -------------------------------------------------------------------------------
 
     def followed(self, happenings: Sequence[Happening]) -> None:
-        """Take in what the newest entry led to."""
+        """Process the events of the newest entry."""
         self._configuring.followed(happenings)
         self._fates.followed(happenings)
         for happening in happenings:
@@ -154,7 +154,7 @@ class Replacements:
         self._hand_over_where_due()
 
     def _hand_over_where_due(self) -> None:
-        """Let successors take over once the old epoch has ended, which needed whoever they replace."""
+        """Switch to the successors once the old epoch has ended, since ending it needs the old agents."""
         charter = self._replay.council.genesis
         begun = self._replay.epochs.head[0] > charter.base[0]
         if self._committee.epoch < charter.epoch and not begun:
@@ -168,13 +168,13 @@ class Replacements:
             task.add_done_callback(self._tasks.discard)
 
     async def _hand_over(self, agent: AgentId) -> None:
-        """End the process whose key counts no more; its successor is called by its name now."""
+        """Stop the agent's old process, and give its name to the successor."""
         log.warning("agent_replaced", agent=agent, epoch=self._replay.council.genesis.epoch)
         await self._supervisor.retire(agent)
         self._supervisor.rename(_waiting_name(agent), agent)
 
     def heard(self, _subject: str, payload: bytes) -> None:
-        """Keep how an epoch began, as replicas tell authors."""
+        """Store the proof of a new epoch from a replica's message to submitters."""
         if b"began" not in payload[:16]:
             return
         try:
@@ -193,10 +193,10 @@ class Replacements:
         self._began.append(began)
         return True
 
-    # --- what an operator wishes ----------------------------------------------------------------
+    # --- Operator requests ------------------------------------------------------------------------
 
     def answer(self, raw: bytes) -> str:
-        """Grant or refuse one signed wish: one line, JSON where it is granted."""
+        """Handle one signed operator request. Return one line: JSON on success, or a refusal."""
         council = self._replay.council
         try:
             wish = read_wish(raw, council.genesis, self._verifier, self._clock.unix_ms())
@@ -236,9 +236,9 @@ class Replacements:
 
     @staticmethod
     def _run_release(wanted: str) -> str:
-        """Whether this engine runs the release that is ``wanted``; if not, it starts anew with it.
+        """Restart the engine unless it already runs the release ``wanted``, and return the reply.
 
-        With none named it starts anew in any case.
+        If ``wanted`` is empty, the engine always restarts.
         """
         if release_running() == wanted:
             return '{"anew":false}'
@@ -272,7 +272,7 @@ class Replacements:
         return f'{{"generation":{waiting}}}'
 
     def _waiting(self, agent: AgentId) -> int:
-        """The newest successor that is started and not in office; 0 when there is none."""
+        """Return the generation of the newest successor that is not yet active, or 0 if there is none."""
         office = in_office(self._paths, agent, self._replay.council.genesis)
         later = [it for it in generations(self._paths, agent) if it > office]
         return later[-1] if later else 0
@@ -295,22 +295,22 @@ class Replacements:
 
 
 class Configuring:
-    """What the log says of the policy, and what became of the newest order for another one."""
+    """Tracks the effective policy and the outcome of the most recent policy change."""
 
     def __init__(self, replay: Replay) -> None:
-        """Answer by what ``replay`` has folded."""
+        """Report on the state that ``replay`` has reached."""
         self._replay = replay
         self._answered, self._objection = CommandId(""), ""
 
     def followed(self, happenings: Sequence[Happening]) -> None:
-        """Take in what the newest entry led to."""
+        """Process the events of the newest entry."""
         for happening in happenings:
             if isinstance(happening.operation, Configured):
                 self._answered = happening.operation.command
                 self._objection = happening.note if happening.kind == "ignored" else ""
 
     def standing(self) -> PolicyStanding:
-        """How it stands now."""
+        """Return the current policy status."""
         council, epochs = self._replay.council, self._replay.epochs
         since = council.genesis
         for constitution in reversed(council.constitutions):

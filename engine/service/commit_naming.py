@@ -1,4 +1,4 @@
-"""Names the commits between the releases that an incident may come from."""
+"""Looks up the git commits between the releases that may have caused an incident."""
 
 import asyncio
 from collections.abc import Iterable
@@ -9,29 +9,29 @@ from engine.repository import commits_between
 
 LOOK_EVERY_S = 1.0
 AGAIN_S = 60.0
-"""After which git is asked anew for what it did not know: somebody may have fetched it."""
+"""Delay before a failed lookup is retried, since the commits may have been fetched meanwhile."""
 Asked = tuple[str, str, str]
-"""Service, old and new release."""
+"""A service name, its old release and its new release."""
 
 
 class CommitNaming:
-    """Asks git in a thread of its own, once for each pair of releases."""
+    """Queries git in a worker thread, once for each pair of releases."""
 
     def __init__(self, repository: Path | None) -> None:
-        """Ask the checkout ``repository``; nobody without one."""
+        """Use the git checkout ``repository``. If it is None, nothing is looked up."""
         self._repository = repository
         self._wanted: dict[Asked, None] = {}
         self._known: dict[Asked, tuple[Commits, float]] = {}
 
     def of(self, accounts: Iterable[Account]) -> tuple[Commits, ...]:
-        """What is known by now of the releases that ``accounts`` name; the rest is looked up."""
+        """Return the known commits for the releases in ``accounts``, and schedule lookups for the rest."""
         changes = [it for account in accounts for it in account.changes if it.old and it.new]
         self._wanted = {(it.service, it.old, it.new): None for it in changes if it.is_release}
         self._known = {key: it for key, it in self._known.items() if key in self._wanted}
         return tuple(commits for commits, _ in self._known.values())
 
     async def run(self) -> None:
-        """Look up what is wanted, until cancelled."""
+        """Perform the scheduled lookups until cancelled."""
         while self._repository is not None:
             now_s = asyncio.get_running_loop().time()
             for asked in tuple(self._wanted):

@@ -1,8 +1,9 @@
-"""The engine: follows the swarm's log, shows it to screens, and passes on what operators command.
+"""The engine: follows the swarm's log, serves UI clients, and relays operator commands.
 
-The composition root of a run, once its swarm is started and founded (``engine.service.start``). It holds
-no key that matters: it cannot vote, approve or act; what an operator signed it relays, and what it
-shows it has verified by commit certificates.
+This is the composition root of an instance, used once the swarm is started and bootstrapped
+(``engine.service.start``). The engine has no key with which it could vote, approve or act. It
+relays only what an operator has signed, and it verifies the entries that it shows against their
+commit certificates.
 """
 
 import asyncio
@@ -99,13 +100,13 @@ if TYPE_CHECKING:
     from engine.ledger.dynamodb import Mirror
 
 SHOW_EVERY_S = 0.1
-"""Between two states for screens; the hub sends nothing when nothing changed."""
+"""Interval between UI states. The hub sends nothing if nothing has changed."""
 ANSWERS_EVERY_S = 1.0
-"""Between two looks at which names people no longer want to be asked about."""
+"""Interval for rereading the list of ignored service names."""
 _PAIR, _FIVE = b"\x92", b"\x95"
-"""How arrays of two and five begin: an agent's words on its release and on users, among its vitals, which are longer."""
+"""MessagePack prefixes of an agent's release message (2 items) and probe result (5 items). Vitals are longer."""
 MAX_TOLD = 8192
-"""Trace events that wait for the next state, a tenth of a second away."""
+"""Maximum number of trace events that wait for the next UI state, which is at most 0.1 s away."""
 
 log = structlog.get_logger()
 
@@ -116,7 +117,7 @@ def _write_evidence(proof: Convicted, path: Path) -> None:
 
 
 class Engine:
-    """One run's engine, once its cluster is founded."""
+    """The engine of one bootstrapped instance."""
 
     def __init__(
         self,
@@ -133,10 +134,10 @@ class Engine:
         has_teller: bool = False,
         named_operators: Mapping[AuthorId, bytes] | None = None,
     ) -> None:
-        """Open the engine's copy of the ledger and fold what it holds.
+        """Open the engine's copy of the ledger and apply its entries.
 
-        ``knock`` is how the actuator is told to freeze where it is on another machine, ``has_teller``
-        whether somebody is there who tells people.
+        ``knock`` sends a freeze command to the actuator if that runs on another machine.
+        ``has_teller`` says whether a notifier is running.
         """
         genesis, rules, manifest = constitution
         verifier = Ed25519Verifier()
@@ -193,9 +194,9 @@ class Engine:
         self._deployer = deployer
         self._drills = drills
         self._formats: dict[AgentId, int] = {}
-        """The newest format that each agent's release knows."""
+        """The newest ledger format that each agent's release supports."""
         self._told: list[Event] = []
-        """Trace events that the next state takes along."""
+        """The trace events to send with the next UI state."""
         self._informer = Informer(
             paths, self._replay, verifier, clock, self._back_channel.bring_in, has_teller=has_teller
         )
@@ -204,17 +205,17 @@ class Engine:
         self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
         self._commits = CommitNaming(repository_of(self._settings, paths))
         self._warnings: list[str] = []
-        """What a person must know of this engine, beside what is handed over."""
+        """Warnings about the engine itself, shown in the UI in addition to escalations."""
 
     async def run(self) -> None:
-        """Follow, collect, show and tell people, until cancelled."""
+        """Follow the log, collect telemetry, serve UI clients and feed the notifier, until cancelled."""
         await self._bus.subscribe("status.*", self._vitals)
         await self._bus.subscribe("trace.*", self._traced)
         await self._bus.subscribe("ordered.*", self._replacements.heard)
         self._replacements.ready = self._is_well
         self._replacements.fault_budget = self._fault_budget
         self._replacements.older = self._older
-        # Not the time: an engine that starts twice in a second is not the same one.
+        # Random rather than time-based, so that two starts within a second get different IDs.
         epoch = 1 + secrets.randbelow((1 << 32) - 1)
         look_seldom()
         try:
@@ -271,10 +272,10 @@ class Engine:
             self._tape.close()
             self._store.close()
 
-    # --- the log --------------------------------------------------------------------------------
+    # --- Log --------------------------------------------------------------------------------------
 
     def _taken(self, entry: Entry, _received_ns: int) -> None:
-        """Fold an entry that the follower has verified. The follower stores it as soon as the disk allows."""
+        """Apply an entry that the follower has verified. The follower stores it as soon as the disk allows."""
         self._replacements.followed(self._fold(entry, self._follower.received_ms))
         self._snapshots.settle()
 
@@ -302,17 +303,17 @@ class Engine:
         return happenings
 
     def _is_well(self, agent: AgentId) -> bool:
-        """Whether an agent says that it is well, as screens show it."""
+        """Check whether the UI currently shows ``agent`` as healthy."""
         return agent in self._shown.agents and self._shown.agents[agent].health is Health.OK
 
     def _fault_budget(self) -> int:
         swarm = self._shown.swarm
         return swarm.budget if swarm is not None else 0
 
-    # --- telemetry for screens ------------------------------------------------------------------
+    # --- Telemetry for the UI ---------------------------------------------------------------------
 
     async def _watch_fleet(self) -> None:
-        """See what screens show; of another fleet, as soon as that counts."""
+        """Collect telemetry for the UI, and restart the collection whenever the fleet changes."""
         while True:
             await until(self._another_fleet, self._collect())
             self._register.begin_anew()
@@ -328,13 +329,13 @@ class Engine:
         self._projection.resources = self._nodes.resources(own)
 
     async def _heed_answers(self) -> None:
-        """Ask no more about names that people have said are none of theirs."""
+        """Periodically reload the service names that the user has chosen to ignore."""
         while True:
             self._projection.questions.others = other_names(self._paths)
             await asyncio.sleep(ANSWERS_EVERY_S)
 
     def _watch_anew(self) -> None:
-        """Forget what was seen under another time, and ask every source as if for the first time."""
+        """After a wall-clock jump, discard the telemetry window and restart all sources."""
         self._window.begin_anew(
             SlidingWindow(self._council.manifest, awaits_all=self._window.awaits_all)
         )
@@ -395,7 +396,7 @@ class Engine:
         self._own_eyes.remember(record)
 
     async def _watch_probe(self) -> None:
-        """Show what the probe says second by second; its signed words are in the log."""
+        """Follow the SLO probe's per-second log for the UI. Its signed reports are in the ledger."""
         await founding.appearance(self._paths.probe_log)
         with self._paths.probe_log.open("rb") as file:
             pending = b""
@@ -416,12 +417,12 @@ class Engine:
         except Malformed as error:
             log.warning("vitals_malformed", subject=subject, why=str(error))
             return
-        # The bus lets each agent publish under its own name alone: nobody speaks for another.
+        # The bus lets each agent publish only on its own subject, which prevents impersonation.
         if subject == f"status.{vitals.agent}":
             self._projection.heard(vitals, self._clock.unix_ms())
 
     def _heard_release(self, subject: str, payload: bytes) -> bool:
-        """Note which formats an agent's release knows; False when it says something else."""
+        """Record the newest format that an agent supports. Return False if ``payload`` is another message."""
         try:
             knows = decode(payload, Knows)
         except Malformed:
@@ -431,7 +432,7 @@ class Engine:
         return True
 
     def _heard_user(self, subject: str, payload: bytes) -> bool:
-        """Note how an agent was served as one of the users; False when it says something else."""
+        """Record an agent's user-facing probe result. Return False if ``payload`` is another message."""
         try:
             tried = decode(payload, Tried)
         except Malformed:
@@ -441,7 +442,7 @@ class Engine:
         return True
 
     def _older(self) -> list[AgentId]:
-        """Agents that do not say that they know the newest format."""
+        """Return the agents that have not reported support for the newest ledger format."""
         agents = self._council.genesis.agent_keys()
         return [agent for agent in agents if self._formats.get(agent, 1) < NEWEST.fold]
 
@@ -488,7 +489,7 @@ class Engine:
         return [] if fault is None else [fault.notice]
 
     def _edited(self) -> list[str]:
-        """What a person must do whose edit of the settings is not ordered yet."""
+        """Return a notice if resource bindings were edited in the settings but not yet applied."""
         names = unordered(self._council.manifest, self._settings)
         if not names:
             return []
@@ -511,15 +512,15 @@ class Engine:
             "incidents_open", len(list(self._council.open_incidents)), "Incidents that are open."
         )
 
-    # --- telling AWS ------------------------------------------------------------------------------
+    # --- AWS --------------------------------------------------------------------------------------
 
     def _tell_aws(self, tasks: asyncio.TaskGroup) -> None:
-        """Copy the ledger, and tell of it, where the settings say so; and of itself, where it runs there."""
+        """Start the configured ledger mirror and event publisher, and the metrics publisher if on AWS."""
         settings = self._settings
         told = settings is not None and (settings.mirror or settings.events)
         if settings is None or not (told or "IC_ENVIRONMENT" in os.environ):
             return
-        # boto3 takes half a second to import: only for those who need it.
+        # boto3 takes half a second to import.
         from engine.aws.clients import client
         from engine.aws.metrics_publisher import MetricsPublisher, home_in
         from engine.ledger.dynamodb import Mirror
@@ -542,7 +543,7 @@ class Engine:
             tasks.create_task(telling.run())
 
     def _has_trouble(self) -> bool:
-        """Whether people are told by the swarm itself of something that users feel, or somebody is at work."""
+        """Check whether the swarm is notifying about user impact, or a maintenance window is active."""
         shown = (self._shown.incident, *self._shown.beside.values())
         hurts = any(it is not None and it.hurts_users and not it.closed_ms for it in shown)
         return hurts or bool(self._council.planned)
@@ -551,7 +552,7 @@ class Engine:
         return None if self._shown.swarm is None else self._shown.swarm.ready
 
     def _known_by(self) -> Mapping[str, str]:
-        """By what those know this engine who come from other machines; nothing where nobody is let in."""
+        """Return the cluster ID and certificate for remote clients. Empty if remote access is closed."""
         from engine.aws.metrics_publisher import CERTIFICATE, CLUSTER
 
         if not outside_of(self._paths).url:
@@ -568,14 +569,14 @@ class Engine:
         try:
             await mirror.run()
         except Diverged as error:
-            # The swarm goes on without its copy; people have to look at it.
+            # The swarm continues without its mirror, but a person must investigate.
             log.error("mirror_diverged", why=str(error))
             self._warnings.append(f"the ledger is no longer copied: {error}")
 
-    # --- telling people ---------------------------------------------------------------------------
+    # --- Notifications ----------------------------------------------------------------------------
 
     async def _tell_people(self) -> None:
-        """Say how things stand, again and again: whom that wakes is for the teller to decide."""
+        """Send the current state to the notifier in a loop. The notifier decides whom to page."""
         kept = read_beside(self._paths.sightings)
         feelings = Feelings({key: it.felt for key, it in kept.items() if it.felt is not None})
         while True:

@@ -1,9 +1,9 @@
-"""Enrolment of the first operator of a deployment that was bootstrapped without ``--operator``.
+"""Enrols the first operator of a deployment that was bootstrapped without ``--operator``.
 
-The engine of such a deployment made an operator key in its own directory, which no person can reach. It signs
-one kind of order with that key: the appointment of an operator whom ``--operator`` now names, and only while
-no other operator exists. Anyone who can change the engine's arguments could also have it read that key, so
-this gives nobody a new power.
+The engine of such a deployment created an operator key in its own directory, which no person can
+reach. It signs only one kind of command with that key: the appointment of an operator that
+``--operator`` now names, and only while no other operator exists. Anyone who can change the
+engine's arguments could also make it read that key, so this grants no new privilege.
 """
 
 from collections.abc import Callable, Mapping
@@ -37,7 +37,7 @@ class FirstOperator:
         clock: Clock,
         relay: Callable[[Submission, bytes], str],
     ) -> None:
-        """``named`` has the public keys from ``--operator``; ``relay`` submits an order to the agents."""
+        """Set up with the public keys from ``--operator`` (``named``). ``relay`` submits a command to the agents."""
         self._paths = paths
         self._council = council
         self._named = named

@@ -1,4 +1,4 @@
-"""Keeps a run's folder small, and knows whether its disk has room."""
+"""Rotates the logs in the data directory and monitors its free disk space."""
 
 import asyncio
 import shutil
@@ -17,20 +17,20 @@ log = structlog.get_logger()
 
 
 class Housekeeping:
-    """Looks after one run's folder."""
+    """The periodic log rotation and disk space check for one data directory."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
         self.trouble = self.remedy = ""
-        """What is wrong with the disk, and what to do; empty while there is room."""
+        """The disk problem and its remedy. Both are empty while there is enough space."""
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """The same for screens."""
+        """The disk problem and its remedy as a UI notice, if there is one."""
         return (f"{self.trouble}; {self.remedy}",) if self.trouble else ()
 
     async def run(self) -> None:
-        """Look again and again, until cancelled."""
+        """Rotate logs and check the disk periodically, until cancelled."""
         while True:
             try:
                 await asyncio.to_thread(self.look)
@@ -39,7 +39,7 @@ class Housekeeping:
             await asyncio.sleep(LOOK_EVERY_S)
 
     def look(self) -> None:
-        """Cut off long logs, and see how much room there is."""
+        """Rotate large logs and check the free disk space once."""
         found = list(files_below(self._root))
         for name in cut_off(self._root, found):
             log.info("log_cut_off", log=name)

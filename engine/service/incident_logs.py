@@ -1,7 +1,7 @@
-"""Real log lines for the incidents that notifications and the console show.
+"""Adds real log lines to the incidents in notifications and in the console.
 
-The ledger and the projection contain templates only. The engine passes its notifications and its
-console state through ``IncidentLogs`` as the last step, so that nothing else receives an example.
+The ledger and the views contain only templates. The engine passes its notifications and its console
+state through ``IncidentLogs`` as the last step, so that nothing else receives an example.
 """
 
 from collections.abc import Iterator
@@ -24,9 +24,9 @@ from engine.teller.situation import LOG_LINE, OLD_LOG_LINE, TRACE, Alarm, Fact, 
 from engine.vocabulary import SignalKind
 
 MAX_AGE_MS = 600_000
-"""An older line belongs to another incident, although it has the same template."""
+"""Maximum age of an example. An older line belongs to another incident, even with the same template."""
 RETRY_MS = 30_000
-"""Pause after the examples could not be written, as on a full disk."""
+"""Delay before retrying after the examples could not be written, for example on a full disk."""
 NOTIFIED_TRACE_LINES = 7
 CURRENT_MS = 30_000
 """A line that has not been logged for this long gives way to an error that is still being logged."""
@@ -41,14 +41,14 @@ class IncidentLogs:
     """
 
     def __init__(self, ledger: Path, council: Council, clock: Clock) -> None:
-        """Keep the examples beside the file ``ledger``."""
+        """Store the examples next to the file ``ledger``."""
         self._path = ledger.with_name(FILE_NAME)
         self._store = LogExampleStore(self._path)
         self._council = council
         self._clock = clock
         self._recent = RecentExamples()
         self._selected: dict[str, dict[tuple[str, str], LogExample]] = {}
-        """By incident, then by service and template."""
+        """The selected examples, by incident and then by service and template."""
         self._unsaved: dict[tuple[str, str, str], LogExample] = {}
         self._retry_ms = 0
         self._opened_ms: dict[str, int] = {}
@@ -80,7 +80,7 @@ class IncidentLogs:
         notices = state.notices
         for key in (*beside, *([incident.key] if incident is not None else [])):
             for _, template in self._selected.get(key, ()):
-                # The MCP server passes notices to a model, so the example cannot go there.
+                # The MCP server passes notices to an LLM, so they must not contain the example.
                 notices = tuple(it.removesuffix(f" (“{template}”)") for it in notices)
         return replace(state, incident=incident, beside=beside, notices=notices)
 

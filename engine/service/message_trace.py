@@ -1,7 +1,7 @@
-"""The trace: a bounded, unverified record of every consensus message as its receiver saw it.
+"""The message trace: a bounded, unverified record of each consensus message as its receiver saw it.
 
-For screens and for people; the ledger is the truth. Kept in SQLite beside the ledger, the oldest
-dropped, so that what a screen drew can be replayed.
+It is only for display; the ledger is the source of truth. It is stored in SQLite next to the ledger
+so that the UI can be replayed, and the oldest events are dropped.
 """
 
 import sqlite3
@@ -17,16 +17,16 @@ from engine.sqlite_files import reading
 from engine.vocabulary import AgentId, AuthorId, TraceEvent
 
 MAX_KEPT = 200_000
-"""About 20 MB: an hour of an idle swarm, or some hundred incidents."""
+"""Maximum number of stored events. About 20 MB: an hour of an idle swarm, or a few hundred incidents."""
 MAX_RECENT = 2_000
-"""Newest events kept in memory for screens."""
+"""Number of recent events kept in memory for the UI."""
 MAX_WORDS = 80
-"""Characters kept of a name or of a reason: an agent may say anything here."""
+"""Maximum length of a name or a reason. These values come from agents and are untrusted."""
 MAX_NUMBER = (1 << 63) - 1
-"""The largest integer of SQLite."""
+"""The largest integer that SQLite can store."""
 
 ROW_BYTES = 64 << 10
-"""Of one event: names, numbers and a few words."""
+"""Maximum size of one event's row, which holds only names, numbers and a short text."""
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS trace (
     id INTEGER PRIMARY KEY, sender TEXT NOT NULL, receiver TEXT NOT NULL, kind TEXT NOT NULL,
@@ -41,20 +41,20 @@ _READ = (
 
 
 class Trace:
-    """Appends events; forgets the oldest."""
+    """Appends trace events to a SQLite file and drops the oldest."""
 
     def __init__(self, path: Path) -> None:
-        """Open the trace at ``path``; a damaged one is begun anew, since it proves nothing."""
+        """Open the trace at ``path``. A damaged file is replaced, since the trace is not evidence."""
         self._path = path
         self.recent: deque[TraceEvent] = deque(maxlen=MAX_RECENT)
         self.dropped = 0
-        """Events that agents dropped before they came here, plus those that could not be kept."""
+        """Number of events that agents dropped before sending, or that could not be stored."""
         self._db = open_or_begin(path, _SCHEMA)
 
     def add(self, events: Sequence[TraceEvent]) -> list[TraceEvent]:
-        """Keep ``events``, newest last, and return them as they were kept.
+        """Store ``events``, given oldest first, and return them truncated as stored.
 
-        What cannot be kept on disk is counted as dropped.
+        Events that cannot be written to disk are counted as dropped.
         """
         bounded = [_bounded(event) for event in events]
         self.recent.extend(bounded)
@@ -85,7 +85,7 @@ class Trace:
         self._db.execute("COMMIT")
 
     def read(self, first: int, limit: int) -> list[TraceEvent]:
-        """Up to ``limit`` events from number ``first`` on, oldest first."""
+        """Return up to ``limit`` events, starting at number ``first``, oldest first."""
         return [_event(row) for row in self._db.execute(_READ, (first, limit))]
 
     def close(self) -> None:
@@ -94,10 +94,10 @@ class Trace:
 
 
 def read_trace(path: Path) -> Sequence[TraceEvent]:
-    """Every event in the trace at ``path``, oldest first; reads beside an engine that writes it.
+    """Return all events in the trace at ``path``, oldest first. It is safe while an engine is writing.
 
     Raises:
-        Malformed: the file is missing or damaged; names it.
+        Malformed: The file is missing or damaged. The message names it.
     """
     try:
         with reading(path, ROW_BYTES) as database:
@@ -111,7 +111,7 @@ def _event(row: tuple[str, str, str, int, int, bytes, int, int, str]) -> TraceEv
 
 
 def _bounded(event: TraceEvent) -> TraceEvent:
-    """``event`` as it fits a row, whatever an agent said."""
+    """Return ``event`` with its untrusted fields truncated to fit a row."""
     return TraceEvent(
         sender=AgentId(AuthorId(event.sender[:MAX_WORDS])),
         receiver=AgentId(AuthorId(event.receiver[:MAX_WORDS])),

@@ -1,4 +1,4 @@
-"""The engine's view of its nodes: it feeds a ``NodeRegistry`` from the bus and from the data directory."""
+"""Feeds the engine's ``NodeRegistry`` with node status from the bus and the data directory."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -43,7 +43,7 @@ log = structlog.get_logger()
 
 
 class NodeMonitor:
-    """The source of all that screens and notifications show about nodes."""
+    """Supplies all node information that the UI and notifications show."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class NodeMonitor:
         verifier: Verifier,
         clock: Clock,
     ) -> None:
-        """Monitor the nodes that ``council`` has; ``founding`` is the cluster's first fleet."""
+        """Monitor the nodes that are enrolled in ``council``. ``founding`` is the cluster's first fleet."""
         self._paths = paths
         self._council = council
         self._verifier = verifier
@@ -96,7 +96,8 @@ class NodeMonitor:
         for monitor in (name for name, it in posts.items() if it.post is Post.WATCHER):
             with suppress(Malformed):  # No request is stored.
                 request = unchecked(request_of(self._paths, monitor))
-                # The requests of ``join`` know no epoch yet: they do not show that the monitor ran.
+                # Requests made while joining have no epoch yet, and do not prove that the monitor
+                # ran.
                 if request.known >= 0:
                     self._current.earlier_contact(monitor, request.at_ms)
 
@@ -113,12 +114,12 @@ class NodeMonitor:
             self._current.take_services(ENGINE, seen.status, self._clock.unix_ms())
 
     def resources(self, own: Mapping[str, Binding]) -> Mapping[str, Binding]:
-        """Return the bindings of all nodes, given the engine's ``own``."""
+        """Return the resource bindings of all nodes, including the engine's own bindings ``own``."""
         self._current.take_bindings("", own)
         return self._current.resources()
 
     def shown(self, state: ScreenState) -> ScreenState:
-        """Return ``state`` with the nodes, and with a freeze that only the actuators know of."""
+        """Return ``state`` with the node rows, and with any freeze that only the actuators know about."""
         registry, now_ms = self._current, self._clock.unix_ms()
         frozen = self._council.frozen or registry.active_freeze(now_ms) is not None
         rows = registry.rows(now_ms, frozen=frozen, bus_servers=self._bus_servers)
@@ -128,7 +129,7 @@ class NodeMonitor:
         return replace(state, swarm=swarm, nodes=rows, notices=notices)
 
     def notified(self, situation: Situation) -> Situation:
-        """Return ``situation`` with the second copies of moved services."""
+        """Return ``situation`` with failures added for duplicate copies of moved services."""
         registry, now_ms = self._current, situation.at_ms
         return replace(
             situation,

@@ -1,7 +1,7 @@
-"""The one way back: what operators command, checked, and handed to the log, the deployer or the drills.
+"""Verifies commands from UI clients and routes them to the log, the deployer or the drills.
 
-The engine cannot command anything itself: it has no operator's key, and passes on only what carries
-a signature of one.
+The engine cannot issue commands itself. It has no operator key, and forwards only what an operator
+has signed.
 """
 
 import asyncio
@@ -42,18 +42,18 @@ from engine.vocabulary import (
 )
 
 MAX_RELAYS = 20
-"""Commands of operators on their way into the log at once."""
+"""Maximum number of operator commands being submitted to the log at once."""
 RELAY_TRIES = 20
 RELAY_EVERY_S = 0.5
 
 Knock = Callable[[bytes], Awaitable[str]]
-"""Says an operator's signed word to the actuator and returns its answer."""
+"""A function that sends an operator's signed command to the actuator and returns the reply."""
 
 log = structlog.get_logger()
 
 
 class BackChannel:
-    """Takes the commands of screens."""
+    """Verifies and routes the commands that UI clients send."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class BackChannel:
         drills: Drills | None,
         knock: Knock | None = None,
     ) -> None:
-        """Take commands for the cluster that ``replay`` follows; ``knock`` is how the actuator is asked."""
+        """Handle commands for the cluster that ``replay`` follows. ``knock`` sends a freeze to the actuator."""
         self._knock = knock or partial(freeze_socket.knock, paths.freeze_socket)
         self._replay = replay
         self._verifier = verifier
@@ -77,21 +77,21 @@ class BackChannel:
         self._orders = OrderIntake(replay.council.genesis, verifier)
         self._relays: set[asyncio.Task[None]] = set()
         self.grant: Callable[[bytes], str] = lambda _: refusal("this engine grants no wishes")
-        """Answers an operator's signed wish, as the engine's own socket does."""
+        """Handles a signed operator request, as the engine's local socket does."""
         self.read: Callable[[bytes], Awaitable[Answer]] | None = None
-        """Answers his wish to have something read here."""
+        """Handles an operator's request to run a read-only command on this host."""
         self.join: Callable[[bytes], Answer] | None = None
-        """Answers machines that want to be places of the swarm."""
+        """Handles requests from nodes, including those that are joining."""
         self.enrol_first: Callable[[bytes], Answer] | None = None
-        """Answers the first operator of a deployment that has none."""
+        """Handles the enrolment of the first operator of a deployment that has none."""
 
     def close(self) -> None:
-        """Give up what is still on its way."""
+        """Cancel the submissions that are still in progress."""
         for relay in self._relays:
             relay.cancel()
 
     async def take(self, command: Command) -> Reply:
-        """Pass an operator's signed submission on: to the log, and a freeze to the actuator too."""
+        """Route one command. A signed submission goes to the log, and a freeze also to the actuator."""
         if command.about == deploying.ABOUT:
             return await self._deploy(command)
         if command.about == drilling.ABOUT:
@@ -113,7 +113,7 @@ class BackChannel:
             submission = decode(signed.payload, Submission)
         except Malformed as error:
             return Reply(command.id, accepted=False, reason=str(error))
-        # The agents check it too; but who has a token and no key shall not fill the way there.
+        # The agents verify it too, but a client with only a token must not be able to flood them.
         key = self._key_for(submission)
         if key is None or not self._verifier.verify(
             key, Domain.SUBMISSION, signed.payload, signed.signature
@@ -125,7 +125,7 @@ class BackChannel:
             return Reply(command.id, accepted=False, reason="it names another plan than was shown")
         if any(isinstance(operation, Frozen | Thawed) for operation in submission.operations):
             answer = await self._ask_actuator(submission, command.payload)
-            # Hands at other places hear it too; they check the signature themselves.
+            # Actuators on other nodes receive it too, and verify the signature themselves.
             await self._bus.publish("freeze.engine", command.payload)
             if answer.refused:
                 return Reply(command.id, accepted=False, reason=answer.words)
@@ -133,7 +133,11 @@ class BackChannel:
         return Reply(command.id, accepted=not why, reason=why)
 
     def _key_for(self, submission: Submission) -> bytes | None:
-        """By which key ``submission`` must be signed: an operator's, or a guest's for one thing only."""
+        """Return the key that must have signed ``submission``.
+
+        It is an operator's key, or the key of an invitation or join token for the one operation
+        that it allows.
+        """
         constitution, author = self._replay.council.genesis, submission.author
         match submission.operations:
             case (Accepted(),):
@@ -148,7 +152,10 @@ class BackChannel:
                 return constitution.operators.get(author)
 
     def _why_no_guest(self, submission: Submission) -> str:
-        """Why a key will not take the place of a one-time one: the council would ignore it without a word."""
+        """Return why an invitee's or a node's new key would be rejected, or "" if it would not.
+
+        The state machine would ignore the operation without giving the client a reason.
+        """
         match submission.operations:
             case (Accepted() | NodeJoined() as accepted,):
                 changes = self._replay.council.changes
@@ -162,9 +169,10 @@ class BackChannel:
                 return ""
 
     async def _ask_actuator(self, submission: Submission, payload: bytes) -> Answer:
-        """What the actuator answers to a freeze or thaw.
+        """Send a freeze or unfreeze to the actuator and return its reply.
 
-        A freeze that it cannot hear stops the agents all the same, so that they certify nothing new.
+        If the actuator is unreachable, a freeze is still submitted to the agents, so that they
+        certify nothing new.
         """
         try:
             return read_answer(await self._knock(payload))
@@ -175,7 +183,7 @@ class BackChannel:
             return Answer(refusal(why), refused=True)
 
     def bring_in(self, submission: Submission, payload: bytes) -> str:
-        """Have an operator's signed submission ordered; why not, empty when it is on its way."""
+        """Start submitting an operator's signed submission to the log. Return "" or the reason for refusal."""
         epoch = self._replay.council.genesis.epoch
         if submission.epoch != epoch:
             return f"signed for epoch {submission.epoch}, it is epoch {epoch} now: {AGAIN}"
@@ -187,7 +195,7 @@ class BackChannel:
         return ""
 
     async def _deploy(self, command: Command) -> Reply:
-        """Hand an operator's signed order to the deployer."""
+        """Pass an operator's signed command to the deployer."""
         if self._deployer is None:
             return Reply(command.id, accepted=False, reason="this engine cannot deploy")
         self._orders.follow(self._replay.council.genesis)
@@ -200,7 +208,7 @@ class BackChannel:
         return Reply(command.id, accepted=not reason, reason=reason)
 
     async def _drill(self, command: Command) -> Reply:
-        """Hand an operator's signed order to the drills: never to the log, which the agents read."""
+        """Pass an operator's signed command to the drills. It never enters the log, which the agents read."""
         if self._drills is None:
             return Reply(command.id, accepted=False, reason="this engine knows of no drills")
         self._orders.follow(self._replay.council.genesis)
@@ -217,7 +225,7 @@ class BackChannel:
             raise Malformed("it takes another duty than this operator has")
 
     async def _relay(self, submission: Submission, payload: bytes) -> None:
-        # The bus knows those who were there at the founding; agents go by the signature alone.
+        # The bus has subjects only for the bootstrap operators. Agents check only the signature.
         known = self._replay.council.constitutions[0].operators
         user = submission.author if submission.author in known else next(iter(known))
         for _ in range(RELAY_TRIES):
@@ -229,7 +237,7 @@ class BackChannel:
 
 
 def _saw_what_it_names(command: Command, submission: Submission) -> bool:
-    """Whether a command about a plan says that exactly this plan was before the operator's eyes."""
+    """Check that a command about a plan refers to exactly the plan that the operator was shown."""
     plans = {
         operation.plan.hex()
         for operation in submission.operations

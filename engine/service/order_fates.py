@@ -1,4 +1,4 @@
-"""What became of operators' newest orders, and what counts now: answers to whoever ordered."""
+"""Tracks the outcomes of recent operator commands, and reports the effective configuration."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -18,27 +18,27 @@ MAX_FATES = 256
 
 
 class Fate(NamedTuple):
-    """What became of an order."""
+    """The outcome of one operator command."""
 
     epoch: int
-    """In which it came into the log."""
+    """The epoch in which the command entered the log."""
     objection: str
-    """Why it did not count; empty where it did."""
+    """Why the command was rejected. Empty if it was accepted."""
 
 
 class Fates:
-    """What became of each command."""
+    """Records the outcome of each recent operator command."""
 
     def __init__(self, replay: Replay) -> None:
-        """Answer by what ``replay`` has folded."""
+        """Report on the state that ``replay`` has reached."""
         self._replay = replay
         self._fates: dict[CommandId, Fate] = {}
 
     def followed(self, happenings: Sequence[Happening]) -> None:
-        """Take in what the newest entry led to."""
+        """Process the events of the newest entry."""
         for happening in happenings:
             command = getattr(happening.operation, "command", None)
-            # What follows from an order names it too; only the first word says whether it counts.
+            # Later events also name the command, but only the first says whether it was accepted.
             if command is not None and command not in self._fates:
                 objection = happening.note if happening.kind == "ignored" else ""
                 self._fates[command] = Fate(self._replay.council.genesis.epoch, objection)
@@ -46,7 +46,7 @@ class Fates:
             del self._fates[next(iter(self._fates))]
 
     def standing(self, command: CommandId, older: Sequence[AgentId]) -> str:
-        """What counts now and what became of ``command``, as JSON."""
+        """Return the effective configuration and the outcome of ``command``, as JSON."""
         council, epochs = self._replay.council, self._replay.epochs
         fate = self._fates.get(command)
         amendments = amendments_of(council.genesis)

@@ -1,6 +1,6 @@
-"""What is told of what the swarm cannot mend, in one place: the released name of it.
+"""Re-exports the paging API under the module name of earlier releases.
 
-What alarms there are is said by ``engine.projection.alarms``, how they reach people by ``engine.teller``.
+``engine.projection.alarms`` defines the alarms, and ``engine.teller`` delivers them.
 """
 
 from engine.projection.alarms import DEAD_MAN_MS, Alarm, DeadMan, handed_over, violated

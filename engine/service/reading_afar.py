@@ -1,4 +1,4 @@
-"""Runs for operators on other machines what only reads a run: the ledger is here, and may be gigabytes long."""
+"""Runs read-only commands for remote operators, because the ledger is here and may be gigabytes long."""
 
 import sys
 from datetime import timedelta
@@ -16,19 +16,19 @@ from engine.stream.readings import ASKED_FROM, objection_to, zone_name
 
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
 AT_ONCE = 2
-"""Each is a process that may fold the whole ledger."""
+"""Maximum number of commands at once. Each is a process that may replay the whole ledger."""
 WITHIN_S = 100.0
-"""A language model may write for a minute."""
+"""Time limit for one command. An LLM may take a minute to answer."""
 MOST_MINUTES_EAST = 24 * 60
 MOST_CHARACTERS = 1 << 20
-"""A postmortem in HTML has some 50,000."""
+"""Maximum length of a command's output. An HTML postmortem has about 50,000 characters."""
 
 
 class Readings:
-    """Answers operators' questions about the run at ``paths``."""
+    """Runs remote operators' read-only commands against the local instance."""
 
     def __init__(self, paths: RunPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
-        """Answer whom the constitution in force knows, as ``replay`` has it."""
+        """Accept requests from the operators in the effective configuration of ``replay``."""
         self._paths = paths
         self._replay = replay
         self._verifier = verifier
@@ -36,7 +36,7 @@ class Readings:
         self._running = 0
 
     async def answer(self, raw: bytes) -> Answer:
-        """What the command prints that is asked for in the signed wish ``raw``; or why it is not run."""
+        """Run the command in the signed request ``raw``, and return its output or the reason for refusal."""
         try:
             constitution, now_ms = self._replay.council.genesis, self._clock.unix_ms()
             wish = read_wish(raw, constitution, self._verifier, now_ms)
@@ -63,7 +63,11 @@ class Readings:
         argv = ("nice", "env", *terminal, sys.executable, str(MAIN), *wish.words, *where)
         try:
             code, text, complaint = await ask(*argv, within_s=WITHIN_S)
-        except (Silent, FileNotFoundError, ValueError) as error:  # No argument has a zero byte.
+        except (
+            Silent,
+            FileNotFoundError,
+            ValueError,
+        ) as error:  # ValueError: a NUL byte in an argument.
             why = str(error).replace("nice ", "the engine ", 1)
             return Answer(refusal(why), refused=True)
         if len(text) > MOST_CHARACTERS:

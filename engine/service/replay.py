@@ -1,8 +1,8 @@
-"""A run from its ledger: folded again, entry by entry, with the trace and the sightings beside it.
+"""Replays an instance from its ledger, entry by entry, with its message trace and state history.
 
-What is shown of incidents, votes, certificates and actions follows from the ledger; messages come
-from the trace; the fleet's traffic and health come from the sightings. The last two are
-unverified, and a replay without them shows less, and says so.
+Incidents, votes, certificates and actions come from the ledger. Messages come from the trace, and
+the fleet's traffic and health from the state history. The last two sources are unverified and
+optional. A replay without them shows less and says so.
 """
 
 import sqlite3
@@ -35,20 +35,21 @@ from engine.telemetry.sliding_window import SlidingWindow
 from engine.vocabulary import Entry, TraceEvent
 
 MAX_FRAMES = 100_000
-"""A ledger with more entries is shown from its newest ones; the fold begins at the first all the same."""
+"""Maximum number of frames. Only the newest are kept, but the ledger is always applied from its start."""
 MAX_JITTER_MS = 5_000
-"""By how much the times of entries and of the engine's history may be out of order."""
+"""Maximum amount by which the times of entries and of the state history may be out of order."""
 _PAGE = 512
 
 Stamped = tuple[Entry, int, int]
-"""An entry with its receipt: monotonic nanoseconds and Unix milliseconds."""
+"""An entry with its time of receipt, in monotonic nanoseconds and in Unix milliseconds."""
 
 
 def read_recording(ledger: Path, progress: Progress = lambda _: None) -> Recording:
-    """Everything that can be replayed of the run whose ledger is the file ``ledger``.
+    """Build a replayable recording from the ledger file ``ledger`` and the files next to it.
 
     Raises:
-        Malformed: the ledger, its policy or its manifest cannot be used; names file and remedy.
+        Malformed: The ledger, its policy or its manifest cannot be used. The message names the file
+            and the fix.
     """
     progress(f"reading {ledger}")
     genesis, entries = read_stamped(ledger)
@@ -83,7 +84,10 @@ def frames_of(
     seen: Sequence[tuple[int, ScreenState]],
     events: Sequence[TraceEvent] = (),
 ) -> Iterator[Frame]:
-    """The state after each entry and each sighting, in order of time, from where ``replay`` stands on."""
+    """Yield the UI state after each entry and each state history record, in time order.
+
+    The entries are applied to ``replay``, starting at its current position.
+    """
     council = replay.council
     projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
     remembered = Remembered(council.genesis)
@@ -92,7 +96,7 @@ def frames_of(
         *((at_ns, state) for at_ns, state in seen),
     ]
     if not seen:
-        # What the agents say of themselves is in the sightings; without them, in their messages.
+        # Without the state history, derive the agents' vitals from their status messages.
         moments += [(event.received_ns, event) for event in events if event.kind == "status"]
     moments.sort(key=lambda moment: moment[0])
     now_ms = entries[0][2] if entries else seen[0][1].at_ms if seen else 0
@@ -118,14 +122,14 @@ def _advanced(now_ms: int, at_ms: int) -> int:
     return now_ms if 0 < now_ms - at_ms < MAX_JITTER_MS else at_ms
 
 
-# --- files ------------------------------------------------------------------------------------------
+# --- Files ----------------------------------------------------------------------------------------
 
 
 def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
-    """The genesis and the stamped entries of a ledger; its chain is checked.
+    """Read a ledger's genesis and its timestamped entries, and check the hash chain.
 
     Raises:
-        Malformed: there is none, or it is damaged.
+        Malformed: The ledger is missing or damaged.
     """
     if not path.is_file():
         raise Malformed(
@@ -144,7 +148,7 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
             epochs.take(entry)
             if epochs.head != (number, kept):
                 raise Malformed(f"entry {number} does not fit the chain")
-            # In the log's order, whatever a machine that was started anew says of the time.
+            # Keep the log's order, even if a reboot reset the monotonic clock.
             at_ns = max(at_ns, received_ns)
             entries.append((entry, at_ns, received_ms))
     except (sqlite3.DatabaseError, Malformed, TypeError, OverflowError) as error:
@@ -153,10 +157,12 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
 
 
 def founding_beside(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, list[str]]:
-    """The policy and manifest beside a ledger, or above it, and what is doubtful about them.
+    """Read the policy and manifest from the ledger's directory or its parent.
+
+    Also return a list of warnings, which is non-empty if they do not match the genesis.
 
     Raises:
-        Malformed: they are not there.
+        Malformed: The files are missing.
     """
     folder = ledger.absolute().parent
     for place in (folder, folder.parent):

@@ -1,4 +1,4 @@
-"""Names the user's own runbook beside the incident that screens show, once somebody is suspected."""
+"""Finds the user's matching runbook for the displayed incident, once there is a suspect."""
 
 import asyncio
 import sqlite3
@@ -17,20 +17,20 @@ LOOK_EVERY_S = 0.5
 
 
 class RunbookNaming:
-    """Looks runbooks up in a thread of its own: a folder of thousands takes its time."""
+    """Searches the runbooks in a worker thread, because a directory with thousands of them is slow."""
 
     def __init__(self, paths: RunPaths, council: Council) -> None:
-        """Search the folder that the run's settings name, for incidents of ``council``."""
+        """Search the configured runbook directory for the incidents of ``council``."""
         self._folder = runbooks_of(paths.root)
         self._ledger = paths.engine_ledger
         self._council = council
         self._wanted: PastIncident | None = None
         self._named: tuple[PastIncident, str] | None = None
         self.notices: tuple[str, ...] = ()
-        """What is wrong with the folder."""
+        """UI notices about problems with the runbook directory."""
 
     def shown(self, state: ScreenState) -> ScreenState:
-        """``state`` with the runbook of its incident, as soon as that is known."""
+        """Return ``state`` with the runbook for its incident, once the search has found one."""
         if self._folder is None or state.incident is None:
             return state
         self._wanted = self._sought(state.incident)
@@ -49,7 +49,7 @@ class RunbookNaming:
         )
 
     async def run(self) -> None:
-        """Look up what is shown, until cancelled; what is in the folder already is read at once."""
+        """Index the runbook directory, then search it for each displayed incident until cancelled."""
         if self._folder is None:
             return
         await asyncio.to_thread(self._look_up, self._folder, None)
@@ -65,7 +65,7 @@ class RunbookNaming:
         except Malformed as error:
             self.notices = (str(error),)
         except (OSError, sqlite3.Error) as error:
-            # No runbook is worth the engine.
+            # A failed runbook search must not stop the engine.
             self.notices = (f"{folder}: runbooks cannot be searched: {error}",)
         else:
             self.notices = ()

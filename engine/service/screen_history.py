@@ -1,8 +1,8 @@
-"""Sightings: what the engine saw of fleet and swarm, second by second, kept to be replayed.
+"""The state history: the engine's per-second view of the fleet and the swarm, stored for replay.
 
-The log says what was claimed, decided and done; it never holds telemetry. So that a replay shows
-the traffic, the health and the agents' phases of that time too, the engine keeps them beside the
-log: bounded, unverified, for screens only, like the trace.
+The log records claims, decisions and actions, but never telemetry. The engine stores traffic,
+health and the agents' phases next to it, so that a replay can show them too. Like the message
+trace, this data is bounded, unverified and only for display.
 """
 
 import sqlite3
@@ -24,15 +24,15 @@ from engine.stream.state import ScreenState
 
 EVERY_MS = 1_000
 MAX_KEPT = 7_200
-"""Two hours, about 6 MB."""
+"""Number of recent records kept: two hours, about 6 MB."""
 MAX_OF_INCIDENTS = 7_200
-"""Older ones that are kept since an incident was open: as much again, some fifty incidents."""
+"""Number of older records kept because an incident was open: another two hours, about 50 incidents."""
 AROUND = 30
-"""Sightings before and after an incident that are kept with it, to compare."""
+"""Number of records before and after an incident that are kept with it, for comparison."""
 LONGEST = 900
-"""Of one incident; one that waits for people for hours looks the same after that."""
+"""Maximum number of records per incident. One that waits hours for a person changes little after that."""
 MAX_BYTES = 1 << 20
-"""Of one sighting, unpacked: 500 agents take 150 kB."""
+"""Maximum uncompressed size of one record. A swarm of 500 agents takes 150 kB."""
 ROW_BYTES = MAX_BYTES + (1 << 16)
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS sightings (
@@ -51,25 +51,25 @@ CREATE TABLE IF NOT EXISTS beside (
 ) STRICT;
 """
 MAX_BESIDE = 5_000
-"""Names of alerts, and what log lines told, with the incidents that they told of."""
+"""Maximum number of stored incident details, such as alert names and causes read from log lines."""
 _ALERT, _LINE, _COMMITS, _FELT = "alert", "line", "commits", "felt"
 MAX_RUNS = 10_000
-"""Changes of runs and releases: months of them, in half a megabyte."""
+"""Maximum number of stored process and release changes: months of them, in half a megabyte."""
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(ScreenState)
 
 
 class Sightings:
-    """Keeps a state a second, and every change of a service's run for longer; forgets the oldest."""
+    """Stores one UI state per second and, for longer, each service's process changes. The oldest are dropped."""
 
     def __init__(self, path: Path) -> None:
-        """Open the file at ``path``; a damaged one is begun anew, since it proves nothing."""
+        """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
         self._path = path
         self._db = open_or_begin(path, _SCHEMA)
         self._kept_ms = -EVERY_MS
         self._beside: set[tuple[str, str, str, str]] = set()
         self.dropped = 0
-        """Sightings that could not be kept."""
+        """Number of records that could not be stored."""
         self._runs: dict[str, tuple[int, str]] = {
             service: (pid, release)
             for service, pid, release in self._db.execute(
@@ -78,7 +78,7 @@ class Sightings:
         }
 
     def see(self, state: ScreenState, now_ns: int) -> None:
-        """Keep what ``state`` shows beyond the log, unless a second has not passed yet."""
+        """Store the parts of ``state`` that are not in the log, at most once a second."""
         now_ms = now_ns // 1_000_000
         if now_ms - self._kept_ms < EVERY_MS:
             return
@@ -99,7 +99,7 @@ class Sightings:
             self._runs.clear()
 
     def _keep_incident(self, state: ScreenState, newest: int) -> None:
-        """Note that what is seen now belongs to an incident, until shortly after its end."""
+        """Mark the newest record as part of the displayed incident, until shortly after that closes."""
         incident = state.incident
         if incident is None:
             return
@@ -112,7 +112,7 @@ class Sightings:
         )
 
     def _forget(self, newest: int) -> None:
-        """Let go of what is old: at once what was quiet, later what an incident made worth keeping."""
+        """Delete old records: those outside incidents at once, and those of incidents later."""
         old = newest - MAX_KEPT
         self._db.execute(
             "DELETE FROM sightings WHERE id = ? AND NOT EXISTS "
@@ -128,7 +128,7 @@ class Sightings:
             self._db.execute("DELETE FROM incidents WHERE last <= ?", oldest)
 
     def _keep_runs(self, state: ScreenState) -> None:
-        """Keep which services run otherwise than they did."""
+        """Store a row for each service whose process or release has changed."""
         for row in state.services.values():
             run = (row.pid, row.release)
             if not row.pid or self._runs.get(row.name) == run:
@@ -143,7 +143,7 @@ class Sightings:
             self._runs[row.name] = run
 
     def keep_beside(self, by_incident: Mapping[str, Beside]) -> None:
-        """Keep what the log does not have of each incident: of alerts and of lines it has a part alone."""
+        """Store the incident details that the log lacks: alert names, log causes, commits and user impact."""
         rows = [
             (key, what, *pair)
             for key, it in by_incident.items()
@@ -175,10 +175,10 @@ class Sightings:
 
 
 def read_sightings(path: Path) -> Iterator[tuple[int, ScreenState]]:
-    """The last two hours in a file, oldest first, with their CLOCK_MONOTONIC nanoseconds.
+    """Yield the last two hours of records, oldest first, each with its CLOCK_MONOTONIC nanoseconds.
 
     Raises:
-        Malformed: the file is missing or damaged; names it.
+        Malformed: The file is missing or damaged. The message names it.
     """
     with _reading(path) as database:
         rows = database.execute(
@@ -191,10 +191,10 @@ def read_sightings(path: Path) -> Iterator[tuple[int, ScreenState]]:
 
 
 def read_between(path: Path, from_ms: int, to_ms: int) -> list[ScreenState]:
-    """What was seen between two moments in Unix milliseconds, oldest first, however long ago.
+    """Return the stored records between two Unix times in milliseconds, oldest first, however old they are.
 
     Raises:
-        Malformed: the file is missing or damaged; names it.
+        Malformed: The file is missing or damaged. The message names it.
     """
     with _reading(path) as database:
         numbers = [number for (number,) in database.execute("SELECT id FROM sightings ORDER BY id")]
@@ -215,10 +215,10 @@ def read_between(path: Path, from_ms: int, to_ms: int) -> list[ScreenState]:
 
 
 def read_last(path: Path, span_ms: int) -> list[ScreenState]:
-    """The newest sighting and those of ``span_ms`` before it, oldest first; none where none is kept.
+    """Return the newest record and those up to ``span_ms`` before it, oldest first.
 
     Raises:
-        Malformed: the file is missing or damaged; names it.
+        Malformed: The file is missing or damaged. The message names it.
     """
     found: list[ScreenState] = []
     with _reading(path) as database:
@@ -232,7 +232,7 @@ def read_last(path: Path, span_ms: int) -> list[ScreenState]:
 
 @contextmanager
 def _reading(path: Path) -> Generator[sqlite3.Connection]:
-    """The file at ``path`` as it is at one moment; whatever is wrong in it is said of the file."""
+    """Open a consistent read-only view of the file, and convert any damage into ``Malformed``."""
     try:
         with reading(path, ROW_BYTES) as database:
             yield database
@@ -241,7 +241,7 @@ def _reading(path: Path) -> Generator[sqlite3.Connection]:
 
 
 def read_runs(path: Path) -> list[Run]:
-    """Every change of a service's run that an engine saw, oldest first; none where it kept none."""
+    """Return all recorded process changes of services, oldest first. Empty if the file is unreadable."""
     try:
         with reading(path, ROW_BYTES) as database:
             rows = database.execute("SELECT seen_ms, service, pid, release FROM runs ORDER BY id")
@@ -251,7 +251,7 @@ def read_runs(path: Path) -> list[Run]:
 
 
 def read_beside(path: Path) -> dict[str, Beside]:
-    """By incident, what the log does not have of it; nothing where an engine kept nothing."""
+    """Return the stored details of each incident that the log lacks. Empty if the file is unreadable."""
     found: dict[str, Beside] = {}
     try:
         with reading(path, ROW_BYTES) as database:
@@ -278,7 +278,7 @@ def _in_json(it: Commits | Felt) -> str:
 
 
 def _packed(state: ScreenState) -> bytes:
-    """The parts of a state that no log tells; of the SLO's history, the newest second."""
+    """Compress the parts of a state that are not in the log, with only the newest second of SLO history."""
     slo = state.slo and replace(state.slo, history=state.slo.history[-1:])
     seen = replace(state, slo=slo, incident=None, timeline=(), ledger=())
     return zlib.compress(_encoder.encode(seen), 1)

@@ -1,4 +1,4 @@
-"""How a run is started: what the engine keeps running, the founding, and then the engine itself."""
+"""Starts an instance: launches the child processes, bootstraps the cluster and runs the engine."""
 
 import os
 import sys
@@ -51,25 +51,25 @@ OPERATOR = AuthorId("operator")
 log = structlog.get_logger()
 
 ENGINE = "engine"
-"""Its user on the bus."""
+"""The engine's user name on the bus."""
 
 
 class Abroad(NamedTuple):
-    """What belongs to a swarm over several machines and is not on the engine's."""
+    """The parts of a multi-machine swarm that are not on the engine's host."""
 
     servers: tuple[str, ...]
-    """Where the bus is."""
+    """The URLs of the bus servers."""
     actuator: tuple[str, int]
-    """Where the actuator's port is."""
+    """The actuator's host and port."""
     operators: Mapping[AuthorId, bytes] = MappingProxyType({})
-    """Who gives commands from the founding on, by their public keys; none: the engine makes a key.
+    """The public keys of the bootstrap operators. If it is empty, the engine creates an operator key.
 
-    If it has made one, those who are named at a later start can enrol (``engine.service.first_operator``).
+    In that case, operators named at a later start can enrol (``engine.service.first_operator``).
     """
 
 
 def _bus_child(paths: RunPaths, size: int) -> Child:
-    """The server of the engine's own bus."""
+    """Return the child process definition for the engine's own bus server."""
     if taken := server.leave_taken_port(paths):
         log.warning("bus_door_is_taken", at=taken, mend="end what listens there")
     prepared = server.prepare(paths, [agent for agent, _ in founding.swarm_of(size)])
@@ -79,31 +79,31 @@ def _bus_child(paths: RunPaths, size: int) -> Child:
 def swarm_children(
     paths: RunPaths, size: int, elsewhere: Collection[AuthorId] = ()
 ) -> Sequence[Child]:
-    """The agents of a swarm but those ``elsewhere``, and those whose key in force is held at a place."""
+    """Return the child processes for the agents, except those in ``elsewhere`` or active on a node."""
     agents, now = [agent for agent, _ in founding.swarm_of(size)], _last_constitution(paths)
-    # A place may have been asked to take an agent, and never have come to it.
+    # A node may have been assigned an agent that it never started.
     hosted = hosted_anywhere(paths) if now is not None else ()
     away = [it for it, which in hosted if now is not None and in_office(paths, it, now) == which]
     return agent_children(paths, agents, now, {*elsewhere, *away})
 
 
 def actuator_child(paths: RunPaths) -> Child:
-    """The actuator's process."""
+    """Return the child process definition for the actuator."""
     argv = [sys.executable, str(MAIN), "actuator", "--run-dir", str(paths.root)]
     return Child("actuator", argv, paths.actuator / "actuator.err")
 
 
 def teller_child(paths: RunPaths, environment: Mapping[str, str] | None) -> Child:
-    """The process that tells people; ``environment`` has its secrets, where any stand there."""
+    """Return the child process definition for the notifier. ``environment`` holds its secrets, if any."""
     argv = [sys.executable, str(MAIN), "teller", "--run-dir", str(paths.root)]
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
-    # Somebody has to tell that the engine was killed.
+    # The notifier outlives the engine, so that it can report that the engine was killed.
     return Child("teller", argv, paths.teller / "teller.err", environment, outlives=True)
 
 
 def scribe_child(paths: RunPaths, key: Mapping[str, str]) -> Child:
-    """The process that has language models write; ``key`` is what it alone may have in its environment."""
+    """Return the child process definition for the LLM worker, the only one with ``key`` in its environment."""
     argv = [sys.executable, str(MAIN), "scribe", "--run-dir", str(paths.root)]
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
@@ -112,20 +112,21 @@ def scribe_child(paths: RunPaths, key: Mapping[str, str]) -> Child:
 
 
 def models_of(paths: RunPaths) -> Models | None:
-    """Whom the scribe of the run at ``paths`` may ask; None where there is to be none.
+    """Return the LLM settings of the instance at ``paths``, or None if no LLM is configured.
 
     Raises:
-        Malformed: the settings are wrong.
+        Malformed: The settings are invalid.
     """
     settings = settings_of(paths)
     return settings.models if settings is not None else read_models(paths.models)
 
 
 def _last_constitution(paths: RunPaths) -> Genesis | None:
-    """By which constitution the log went on when the engine was last here; None before the first."""
+    """Return the epoch configuration at the end of the engine's ledger, or None if there is no ledger."""
     if not paths.engine_ledger.exists():
         return None
-    # The first use at a start. A ledger with a gap ends before the gap until the follower has filled it.
+    # This is the ledger's first use at startup. With a gap, it ends before the gap until the
+    # follower fills it.
     store = open_ledger(paths.engine_ledger, detach_after_gap=True)
     try:
         return store.epochs.constitution
@@ -142,13 +143,13 @@ async def run_engine(
     drills: Drills | None = None,
     abroad: Abroad | None = None,
 ) -> None:
-    """Be the engine of the run at ``paths`` until cancelled.
+    """Run the engine of the instance at ``paths`` until cancelled.
 
-    Agents ``elsewhere`` belong to the swarm, and somebody else keeps their processes running; so does he
-    with the actuator where it is among them, and with it and the bus where they are ``abroad``.
+    The agents in ``elsewhere``, and the actuator if it is listed there, are supervised externally.
+    With ``abroad``, the bus and the actuator are external too.
 
     Raises:
-        Malformed: a file of the run is wrong, or not what genesis pins.
+        Malformed: A file in the data directory is invalid or does not match the digest in the genesis.
     """
     log_to_stderr("engine")
     clock = SystemClock()
@@ -157,7 +158,7 @@ async def run_engine(
         try:
             write_states(states, paths.processes)
         except OSError as error:
-            # For people and drills only: no process is to wait for a disk to have room again.
+            # This file is only for users and drills, so a full disk must not block any process.
             log.warning("states_not_written", why=str(error))
 
     forks = ForkServer("engine.cli.agent", "engine.agents.process", "engine.cli.actuator")
@@ -179,7 +180,7 @@ async def run_engine(
         if orders is not None:
             write_orders(paths, orders)
             supervisor.add(teller_child(paths, environment))
-        # What a scribe left that was killed would have people wait for it.
+        # A socket left by a killed LLM worker would make clients wait for it.
         paths.scribe_socket.unlink(missing_ok=True)
         if models is not None:
             write_models(paths, with_deployed(models, os.environ))

@@ -1,4 +1,4 @@
-"""The engine's end of telling people: it says how things stand, and passes on what the teller answers."""
+"""The engine's client for the notifier: sends the current state and relays acknowledgements and notes."""
 
 import asyncio
 from collections import deque
@@ -28,10 +28,10 @@ from engine.vocabulary import IncidentKey, Signed, Submission
 
 LOOK_EVERY_S = 0.25
 SPEAK_EVERY_MS = 2_000
-"""Also when nothing has changed: silence would be an alarm."""
+"""Interval for resending an unchanged state, because the notifier treats silence as an alarm."""
 WITHIN_S = 5.0
 PATIENCE_MS = 10_000
-"""A teller that was away for so long is missed on every screen."""
+"""Time without a reply from the notifier after which the UI shows a warning."""
 
 Entrance = Callable[[Submission, bytes], str]
 
@@ -39,10 +39,10 @@ log = structlog.get_logger()
 
 
 def orders_of(paths: RunPaths) -> Orders | None:
-    """Who is to be told by which way in the run at ``paths``; None where nobody is named.
+    """Return the notification settings of the instance at ``paths``, or None if there are none.
 
     Raises:
-        Malformed: settings or policy are wrong.
+        Malformed: The settings or the policy are invalid.
     """
     settings = settings_of(paths)
     tell = settings.tell if settings is not None else read_tell(paths.tell)
@@ -51,7 +51,7 @@ def orders_of(paths: RunPaths) -> Orders | None:
 
 
 class Informer:
-    """Tells the teller, where there is one."""
+    """Sends the current state to the notifier, if one is running."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class Informer:
         *,
         has_teller: bool,
     ) -> None:
-        """``bring_in`` has what people said to the teller ordered."""
+        """Create the client. ``bring_in`` submits the notifier's acknowledgements and notes to the log."""
         self._caller = Caller(paths.teller_socket) if has_teller else None
         self._replay = replay
         self._verifier = verifier
@@ -77,7 +77,7 @@ class Informer:
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """What screens must say of who was told."""
+        """The UI notices about notification delivery."""
         if self._caller is None:
             return (self._lonely,) if self._lonely else ()
         if self._clock.monotonic_ns() // 1_000_000 - self._heard_ms > PATIENCE_MS:
@@ -85,13 +85,14 @@ class Informer:
         return self._word.notices
 
     async def tell(self, situation: Situation) -> None:
-        """Tell ``situation`` if it says something new, or if it is time to be heard."""
+        """Send ``situation`` to the notifier if it has changed or a heartbeat is due."""
         if self._caller is None:
             self._lonely = _unheard(situation)
             return
         held = tuple(it for it in self._said if self._replay.holds(TELLER, it))
         situation, before = replace(situation, ordered=held), self._told
-        # What users feel is another number all the time, and early enough with the rest.
+        # User impact figures change constantly, so they wait for the next heartbeat or other
+        # change.
         if (
             before is not None
             and 0 <= situation.at_ms - before.at_ms < SPEAK_EVERY_MS
@@ -103,13 +104,13 @@ class Informer:
                 self._word = await self._caller.tell(situation)
         except (OSError, TimeoutError):
             self._told = None
-            return  # It is being started; for how long it is missed, screens say.
+            return  # The notifier is restarting. The UI warns if that takes too long.
         self._told, self._heard_ms = situation, self._clock.monotonic_ns() // 1_000_000
         for signed in self._word.submissions:
             self._pass_on(signed)
 
     def _pass_on(self, payload: bytes) -> None:
-        """Have what people said ordered, if it is the teller's and no more than it may say."""
+        """Submit an acknowledgement or a note to the log, if the authorised notifier has signed it."""
         try:
             signed = decode(payload, Signed)
             submission = decode(signed.payload, Submission)
@@ -128,7 +129,7 @@ class Informer:
 
 
 def _unheard(situation: Situation) -> str:
-    """What screens say while something needs people and nobody is named who could be told."""
+    """Return the UI notice for when an incident needs a person and no channel is configured."""
     if not situation.alarms:
         return ""
     newest = situation.alarms[-1]
@@ -145,7 +146,7 @@ def situation_of(
     timelines: Story | None = None,
     feelings: Feelings | None = None,
 ) -> Situation:
-    """What the log and this engine's own window say is wrong."""
+    """Build the notifier's input from the state machine and the engine's own telemetry window."""
     council = replay.council
     found, alarms = troubles(council, window, opened_ms, resources, now_ms, feelings)
     key = amendments_of(council.genesis).speakers.get(TELLER, b"")
