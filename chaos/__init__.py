@@ -1,4 +1,4 @@
-"""Chaos: the fleet under care, the faults that are put into it, and the drills that measure."""
+"""Chaos engineering: the demo fleet, the faults injected into it, and the drills."""
 
 from engine.former_names import install
 

@@ -1,4 +1,4 @@
-"""Infrastructure: the cloud stacks and the deployments that bring them up and take them down."""
+"""Infrastructure: the AWS CDK stacks and the tooling that deploys and destroys them."""
 
 from engine.former_names import install
 

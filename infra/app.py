@@ -1,7 +1,7 @@
-"""Synthesises the application: ``python -m infra.app ENVIRONMENT BUILD FOLDER``.
+"""Synthesises the CDK app: ``python -m infra.app ENVIRONMENT BUILD FOLDER``.
 
-An assembly is made once and then only handed around: what was planned is what is applied, and what
-is rolled back to is what once was good.
+A cloud assembly is built once and never modified. A deployment therefore applies exactly what was
+planned, and a rollback restores exactly what was known to be good.
 """
 
 import argparse
@@ -22,24 +22,24 @@ __all__ = ["SynthesisFailed", "main", "synthesise"]
 
 
 class SynthesisFailed(Exception):
-    """There is no assembly: a rule objects, or the application contradicts itself."""
+    """Synthesis failed because of a cdk-nag rule violation or an inconsistency in the app."""
 
 
 def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = False) -> Path:
-    """Write the assembly of ``place`` to ``out`` and return it.
+    """Write the cloud assembly for the environment ``place`` to ``out`` and return that path.
 
-    Takes 4 to 10 s; the library and its Node process are loaded here and not before.
+    This takes 4 to 10 s. The CDK library and its Node process are not loaded until this call.
 
     Args:
-        place: whose assembly.
-        build: what is deployed, for instance a commit's hash.
-        out: the folder, which is made.
-        unhealthy: a rehearsal of a bad update: its health page will answer 503. For the emulator.
+        place: The environment to synthesise.
+        build: The build identifier, for example a commit hash.
+        out: The output directory, which is created.
+        unhealthy: Simulate a bad update whose health check returns 503. Emulator only.
 
     Raises:
-        Malformed: what the settings of its swarm say of models is wrong.
-        ValueError: a rehearsal for an environment that is none.
-        SynthesisFailed: a rule objects, or the application contradicts itself; names each place.
+        Malformed: The LLM settings of the environment's swarm are invalid.
+        ValueError: ``unhealthy`` was set for an environment that is not emulated.
+        SynthesisFailed: A rule is violated or the app is inconsistent. The message names each construct.
     """
     if unhealthy and not place.emulated:
         raise ValueError(f"{place.name}: a bad update is rehearsed on the emulator, nowhere else")
@@ -52,13 +52,13 @@ def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = F
         with tempfile.TemporaryDirectory() as scratch:
             blueprint(place, build, out, Path(scratch), unhealthy=unhealthy).synth()
     except RuntimeError as error:
-        # What the library says comes as a JavaScript error with its stack in the text.
+        # The CDK reports a JavaScript error whose message includes the stack trace.
         raise SynthesisFailed(_objections(out) or str(error).partition("\n")[0]) from error
     return out
 
 
 def _objections(out: Path) -> str:
-    """What the rules object to, in one line; empty when it was something else that failed."""
+    """Return the cdk-nag violations on one line, or ``""`` if the failure had another cause."""
     try:
         found = read_findings(out)
     except Malformed:
@@ -67,7 +67,7 @@ def _objections(out: Path) -> str:
 
 
 def main(arguments: list[str]) -> int:
-    """Be the command; the result is the exit code."""
+    """Synthesise the cloud assembly for an environment and return the exit code."""
     parser = argparse.ArgumentParser("python -m infra.app")
     parser.add_argument("--unhealthy", action="store_true", help="rehearse a bad update")
     parser.add_argument(

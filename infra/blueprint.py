@@ -1,4 +1,4 @@
-"""The whole application of one environment, stack by stack in the order they stand on each other."""
+"""Builds the CDK app of one environment, with its stacks in dependency order."""
 
 from pathlib import Path
 
@@ -33,31 +33,33 @@ NEW_WAYS = (
     "@aws-cdk/core:stackRelativeExports",
     "@aws-cdk/core:validateAgainstDefaultRules",
 )
-"""What the CDK does better since we begin anew, and does not do unasked."""
+"""CDK feature flags for improved behaviour that is off by default and that a new app can adopt."""
 
 
 def blueprint(
     environment: Environment, build: str, out: Path, scratch: Path, *, unhealthy: bool = False
 ) -> cdk.App:
-    """The application, not yet synthesised.
+    """Return the CDK app, not yet synthesised.
 
     Args:
-        environment: whose application.
-        build: what health will report.
-        out: where the assembly will lie.
-        scratch: an empty folder that may go once this returns; the code is staged in it.
-        unhealthy: a rehearsal, for the emulator alone: health will say that it is not well.
+        environment: The target environment.
+        build: The build identifier that the health check reports.
+        out: The output directory for the cloud assembly.
+        scratch: An empty directory for staging the code. It may be deleted after this call.
+        unhealthy: Make the health check fail, to simulate a bad update. Emulator only.
     """
     app = cdk.App(
         outdir=str(out),
-        # A version report changes with the library and not with what is deployed: noise in a plan.
+        # The version report changes with the CDK library, not the deployment, and would clutter
+        # plans.
         analytics_reporting=False,
         context={
             **dict.fromkeys(NEW_WAYS, True),
-            # The few exports there are (key, net) never change; who uses one protects it.
+            # The few exports (KMS key, network) never change. A strong reference protects an export
+            # in use.
             "@aws-cdk/core:defaultCrossStackReferences": "strong",
-            # Else the command line would ask the account, at each deployment, which zones there
-            # are, and write the answer into the tree: an environment names its zones itself.
+            # Without this, the CDK CLI would look up the availability zones on every deployment and
+            # cache them in the source tree. Each environment lists its own zones.
             f"availability-zones:account={environment.account}:region={environment.region}": list(
                 environment.zones
             ),
@@ -78,7 +80,7 @@ def blueprint(
         build_watched(part, security, networking, streams)
     build_documents(part, monitoring)
     build_api(part, security, storage, streams, monitoring)
-    # What a rule objects to fails the synthesis, so no assembly with an open finding can exist.
+    # A rule violation fails the synthesis, so no assembly can have an unresolved finding.
     cdk.Validations.of(app).add_plugins(
         cdk_nag.AwsSolutionsChecks(app, write_suppressions_to_cloud_formation=True)
     )

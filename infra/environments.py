@@ -1,8 +1,8 @@
-"""The environments that can be deployed to, as frozen values that were checked when they were made.
+"""The deployment environments, as immutable values that are validated on creation.
 
-What belongs to us stands here: sizes, budgets, approvals, protection. What belongs to whoever deploys,
-account, region and addresses, stands in ``infra/accounts.toml``, so that a wrong account is a
-difference between two files and not a slip of the hand.
+Project-level choices are defined here: sizes, budgets, approvals and protection. The user's
+account, region and addresses are in ``infra/accounts.toml``. The target account is thus fixed in a
+file, and a typo cannot select a wrong one.
 """
 
 import re
@@ -36,9 +36,9 @@ __all__ = [
 
 ACCOUNTS_FILE = Path(__file__).with_name("accounts.toml")
 WATCHED = Path(__file__).resolve().parents[1] / "assets" / "watched"
-"""A folder for each environment: what its swarm watches, how it acts on it, and who writes."""
+"""Has a directory per environment with the swarm's settings: monitored services, actions and LLMs."""
 LOCAL_ACCOUNT = "123456789012"
-"""The account of the emulator; AWS keeps this number for documentation, so it is nobody's."""
+"""The emulator's account ID. AWS reserves this number for documentation."""
 MAX_BAKE_S = 24 * 3600
 
 _ACCOUNT = re.compile(r"[0-9]{12}")
@@ -48,57 +48,69 @@ _REPOSITORY = re.compile(
 )
 _ADDRESS = re.compile(r"[^@\s]+@[^@\s]+\.[^@\s]+")
 _PERSON = re.compile(r"(?!actuator$|probe$)[a-z][a-z0-9_]{0,31}")
-"""Without a hyphen: that is how agents are called."""
+"""Operator names have no hyphen, because agent names contain one."""
 _KEY = re.compile(r"[0-9a-f]{64}")
 
 
 class Approval(StrEnum):
-    """Who has to agree before a plan is carried out."""
+    """The approval required before a plan is applied."""
 
     NONE = "none"
-    """Nobody: it can be thrown away."""
+    """No approval, for disposable environments."""
     PLAN = "plan"
-    """A person names the digest of the plan that was shown."""
+    """A user must give the digest of the displayed plan."""
     TYPED_NAME = "typed-name"
-    """The same, and types the environment's name."""
+    """A user must give the plan's digest and also type the environment's name."""
 
 
 class Removal(StrEnum):
-    """What becomes of data when its resource leaves a stack."""
+    """What happens to a resource's data when the resource is removed from its stack."""
 
     DESTROY = "destroy"
     RETAIN = "retain"
 
 
 class Owner(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Whose an environment is: one table of ``accounts.toml``."""
+    """The account settings of one environment: one table in ``accounts.toml``."""
 
     account: str = ""
     region: str = "us-east-1"
     repository: str = ""
-    """``owner/name`` on GitHub, better ``owner@id/name@id``, which nobody can take over: the one
-    repository whose workflow may deploy; empty: none may."""
+    """The only GitHub repository whose workflow may deploy, or empty for none.
+
+    Write ``owner/name`` or, preferably, ``owner@id/name@id``, which cannot be taken over.
+    """
     alarm_address: str = ""
-    """An e-mail address that alarms and the budget write to; empty: they only show."""
+    """The email address for alarm and budget notifications. If empty, no email is sent."""
     guardrail: bool = False
-    """Whether each question to a model of Bedrock's and each answer pass one of its guardrails."""
+    """Whether all Bedrock prompts and responses pass through a Bedrock guardrail."""
     knowledge_base: bool | Literal["s3-vectors"] = False
-    """Whether runbooks can be searched by their meaning: over vectors in S3, which cost by use, or (true)
-    over a collection of OpenSearch, 350 $ a month while it stands."""
+    """Whether to enable semantic runbook search.
+
+    ``"s3-vectors"`` uses S3 Vectors, which is billed by usage. ``true`` uses an OpenSearch
+    collection, which costs $350 a month even when idle.
+    """
     bedrock_agents: bool = False
-    """Accepted, and without effect: AWS has closed Bedrock's agents to new customers, and nothing calls them."""
+    """Accepted but ignored.
+
+    AWS has closed Bedrock Agents to new customers, and nothing here calls them.
+    """
     github_provider: bool | None = None
-    """Whether this environment makes GitHub known to the account, which can be done once; None: the
-    first environment of the account with a repository does."""
+    """Whether this environment creates the GitHub OIDC provider.
+
+    An account can have only one. If None, the account's first environment with a repository creates it.
+    """
     api_log_role: bool | None = None
-    """Whether this environment lets API Gateway write logs, one setting for account and region; None:
-    the first environment there does."""
+    """Whether this environment sets API Gateway's logging role.
+
+    There is one such setting per account and region. If None, the first environment there sets it.
+    """
     models: Models = MODELS
     operators: dict[str, str] = {}
-    """Who gives commands from the founding on: each name with the public half of his key, hexadecimal."""
+    """The initial operators of the swarm: each name with its public key in hexadecimal."""
 
     def objection(self) -> str:
-        """What is wrong with it, as ``field: what``; empty when nothing is."""
+        """Return the first validation error as ``field: problem``, or ``""`` if there is none."""
         for name, value, pattern, wanted in (
             ("account", self.account, _ACCOUNT, "twelve digits"),
             ("region", self.region, _REGION, "a region such as us-east-1"),
@@ -118,35 +130,35 @@ class Owner(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(frozen=True)
 class Environment:
-    """One place that the swarm can be deployed to."""
+    """A target environment to which the swarm can be deployed."""
 
     name: str
     owner: Owner
     emulated: bool
-    """Whether it lives in the emulator on loopback, and nowhere else."""
+    """Whether the environment runs only in the local AWS emulator."""
     agents: int
     zone_letters: str
-    """The region's zones that are used, by their letters: ``abc``."""
+    """The letters of the region's availability zones to use, such as ``abc``."""
     must_survive_zone_loss: bool
     sizes: Sizes
     budget_usd_per_month: int
     approval: Approval
     bake_s: int
-    """How long the alarms are watched after a deployment before it counts as good."""
+    """How long alarms are watched after a deployment before it counts as good."""
     protected: bool
-    """Stacks refuse to be deleted, tables too."""
+    """Whether stacks and tables have deletion protection."""
     removal: Removal
     clean_tree_only: bool
-    """Only what is committed can be deployed."""
+    """Whether a deployment requires a working tree without uncommitted changes."""
     scribe: ScribeModels | None = None
-    """Whom its scribe asks to write, as the settings of its swarm say; None: nobody."""
+    """The LLM worker's model settings, from the swarm's settings. None if no LLM is configured."""
     placement: Placement = field(init=False)
 
     def __post_init__(self) -> None:
-        """Check what one value says against what the others say.
+        """Validate the fields against each other, and compute the agents' placement.
 
         Raises:
-            ValueError: they contradict each other; the message names the environment.
+            ValueError: The fields are inconsistent. The message names the environment.
         """
         if objection := self._objection():
             raise ValueError(f"environment {self.name}: {objection}")
@@ -176,13 +188,13 @@ class Environment:
 
     @property
     def scribe_is_guarded(self) -> bool:
-        """Whether a guardrail is made for the scribe: it was asked for, and the settings name no other."""
+        """Whether to create a guardrail for the LLM worker: one is requested and none is configured."""
         scribe = self.scribe
         return bool(self.owner.guardrail and scribe and scribe.bedrock and not scribe.guardrail)
 
     @property
     def scribe_has_knowledge(self) -> bool:
-        """Whether the scribe searches the knowledge base that is made here."""
+        """Whether the LLM worker searches the knowledge base that this environment creates."""
         scribe = self.scribe
         return bool(
             self.owner.knowledge_base and scribe and scribe.bedrock and not scribe.knowledge_base
@@ -190,22 +202,22 @@ class Environment:
 
     @property
     def account(self) -> str:
-        """The twelve digits of its account."""
+        """The twelve-digit AWS account ID."""
         return self.owner.account
 
     @property
     def region(self) -> str:
-        """The region it lies in."""
+        """The AWS region."""
         return self.owner.region
 
     @property
     def zones(self) -> tuple[str, ...]:
-        """The availability zones in use, by their whole names."""
+        """The full names of the availability zones in use."""
         return tuple(f"{self.region}{letter}" for letter in self.zone_letters)
 
     @property
     def traitors(self) -> int:
-        """How many agents may lie: what the founding writes into the genesis for this size."""
+        """Number of Byzantine agents tolerated (f), as the bootstrap records it in the genesis."""
         return (self.agents - 1) // 3
 
 
@@ -232,14 +244,14 @@ NAMES = ("local", "dev", "staging", "prod")
 
 
 def environment(name: str, owners: dict[str, Owner] | None = None) -> Environment:
-    """The environment called ``name``.
+    """Return the environment called ``name``.
 
     Args:
-        name: one of ``NAMES``.
-        owners: whose the environments are; without it, what ``accounts.toml`` says.
+        name: One of ``NAMES``.
+        owners: The account settings by environment. By default they are read from ``accounts.toml``.
 
     Raises:
-        Malformed: there is none of this name, or ``accounts.toml`` does not say whose it is.
+        Malformed: The name is unknown, or ``accounts.toml`` has no account for it.
     """
     if name not in NAMES:
         raise Malformed(f"{name}: no such environment; there are {', '.join(NAMES)}")
@@ -257,7 +269,10 @@ def environment(name: str, owners: dict[str, Owner] | None = None) -> Environmen
 
 
 def _settled(name: str, owners: dict[str, Owner]) -> Owner:
-    """The owner of ``name``; what an account has only once falls to the first environment in it."""
+    """Return the account settings for ``name``, with the defaults resolved.
+
+    Resources that exist once per account are assigned to the account's first environment.
+    """
     owner = owners.get(name, Owner())
     earlier = [owners[it] for it in NAMES[: NAMES.index(name)] if it in owners]
     there = [it for it in earlier if it.account == owner.account]
@@ -272,10 +287,10 @@ def _settled(name: str, owners: dict[str, Owner]) -> Owner:
 
 
 def read_owners(path: Path) -> dict[str, Owner]:
-    """Whose the environments are, from a file.
+    """Read each environment's account settings from a TOML file.
 
     Raises:
-        Malformed: the file cannot be read, or a value in it is none; says where and what.
+        Malformed: The file is unreadable or has an invalid value. The message gives the location.
     """
     try:
         owners = msgspec.convert(tables_in(path), dict[str, Owner])
@@ -298,7 +313,7 @@ def _local() -> Environment:
             account=LOCAL_ACCOUNT,
             region="us-east-1",
             repository="example/local",
-            # They cost nothing here, and are rehearsed.
+            # These features are free in the emulator, so enable them to exercise them.
             guardrail=True,
             knowledge_base=True,
         ),
@@ -309,7 +324,7 @@ def _local() -> Environment:
         sizes=_SMALL,
         budget_usd_per_month=1,
         approval=Approval.NONE,
-        # Two looks: the emulator evaluates an alarm only when a metric comes.
+        # Allows two polls. The emulator evaluates an alarm only when a metric arrives.
         bake_s=2,
         protected=False,
         removal=Removal.DESTROY,
@@ -324,7 +339,8 @@ def _in_the_cloud(name: str, owner: Owner) -> Environment:
             owner=owner,
             emulated=False,
             agents=5,
-            # Two of the five share a zone: without it the swarm waits, and goes on when it is back.
+            # Two of the five agents share a zone. If that zone fails, the swarm stalls until it is
+            # back.
             zone_letters="abc",
             must_survive_zone_loss=False,
             sizes=_SMALL,

@@ -1,4 +1,4 @@
-"""What the rule packs found in an application, from the report that lies beside every assembly."""
+"""Reads the cdk-nag rule violations from an assembly's validation report."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ __all__ = ["Finding", "read_findings"]
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """One rule's objection to one construct."""
+    """A violation of one rule by one construct."""
 
     rule: str
     severity: str
@@ -40,10 +40,10 @@ class _Report(msgspec.Struct, rename="camel"):
 
 
 def read_findings(assembly: Path) -> list[Finding]:
-    """Every objection that is open in ``assembly``; empty when there is none.
+    """Return all unsuppressed rule violations in ``assembly``.
 
     Raises:
-        Malformed: the report is missing or is none; an assembly without a report proves nothing.
+        Malformed: The report is missing or invalid. A missing report does not count as a pass.
     """
     path = assembly / "validation-report.json"
     try:

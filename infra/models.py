@@ -1,7 +1,10 @@
-"""The models that blueprints name on Bedrock; those of the scribe stand in ``[models]`` of its settings.
+"""The Bedrock models that the CDK stacks refer to.
 
-They end: AWS gives half a year's notice. So they are settings (``[ENV.models]`` in ``accounts.toml``) with
-the day on which somebody last looked at the models' cards, and whoever cannot have one names another.
+The LLM worker's models are configured separately, in ``[models]`` of the swarm's settings.
+
+AWS retires models with six months' notice. They are therefore settings (``[ENV.models]`` in
+``accounts.toml``), stored with the date on which their model cards were last checked. Users can
+replace a model that is unavailable to them.
 """
 
 from typing import Protocol
@@ -11,39 +14,45 @@ import msgspec
 __all__ = ["EMBEDDING_DIMENSIONS", "MODELS", "Models", "Place"]
 
 EMBEDDING_DIMENSIONS = 1536
-"""What Titan Text Embeddings v1 gives (its successor gives 1024 at most)."""
+"""Vector size of Titan Text Embeddings v1. Its successor has at most 1024."""
 _GEOGRAPHIES = {"us": "us", "eu": "eu"}
-"""Regions whose calls can stay in their geography; everybody else's go round the world."""
+"""Region prefixes that have a geographic inference profile.
+
+All other regions use the global one.
+"""
 
 
 class Place(Protocol):
-    """Where a model is called from; an environment is one."""
+    """The AWS account and region from which a model is called. An environment implements this."""
 
     @property
     def account(self) -> str:
-        """The twelve digits."""
+        """The twelve-digit AWS account ID."""
         ...
 
     @property
     def region(self) -> str:
-        """For instance us-east-1."""
+        """The AWS region, such as us-east-1."""
         ...
 
 
 class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The models' names, as Bedrock knows them."""
+    """The Bedrock model IDs of an environment."""
 
     reasoning: str = "anthropic.claude-sonnet-5-5"
-    """For blueprints of others (``infra.stacks.converse``), to weigh evidence …"""
+    """The model that weighs evidence in third-party CDK apps (``infra.stacks.converse``)."""
     wording: str = "anthropic.claude-haiku-5-5"
-    """… and to write to people; ends no sooner than 2027-10-07."""
+    """The model that writes text for people in third-party CDK apps.
+
+    Retired no earlier than 2027-10-07.
+    """
     embedding: str = "amazon.titan-embed-text-v1"
-    """For the knowledge base; another one needs another index."""
+    """The knowledge base's embedding model. Changing it requires a new index."""
     seen: str = "2026-12-20"
-    """The day on which these were found to be active."""
+    """The date on which these models were last confirmed to be active."""
 
     def profile(self, model: str, environment: Place) -> str:
-        """The ARN by which a newer model is called: a profile over the regions of one geography."""
+        """Return the ARN of the cross-region inference profile through which a newer model is called."""
         geography = _GEOGRAPHIES.get(environment.region.partition("-")[0], "global")
         return (
             f"arn:aws:bedrock:{environment.region}:{environment.account}:"
@@ -51,9 +60,9 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         )
 
     def arns(self, environment: Place) -> tuple[str, ...]:
-        """All that must be allowed to call them: the profiles, and the models behind them.
+        """Return the ARNs that a caller must be allowed to invoke: the profiles and their models.
 
-        A profile sends a call to any region of its geography, so the models' region is open.
+        A profile can route a call to any region of its geography, so the models' region is a wildcard.
         """
         called = (self.reasoning, self.wording)
         return (
@@ -63,9 +72,9 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         )
 
     def embedding_arn(self, environment: Place) -> str:
-        """The ARN of the model that embeds the knowledge base."""
+        """Return the ARN of the knowledge base's embedding model."""
         return f"arn:aws:bedrock:{environment.region}::foundation-model/{self.embedding}"
 
 
 MODELS = Models()
-"""What an environment gets that names no others."""
+"""The models of an environment that configures none."""

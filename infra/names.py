@@ -1,8 +1,8 @@
-"""What everything in an environment is called: pure, so that roles can name what they may touch.
+"""The names of all resources in an environment, which IAM roles can refer to. No I/O.
 
-Fixed names and no exports between stacks: an export cannot change while another stack reads it,
-which is the usual way for a roll-back to get stuck. A name also lets the engine find its table, a
-policy allow one queue, and a person read a bill.
+Stacks use fixed names instead of exports. An export cannot change while another stack imports it,
+which is a common cause of stuck rollbacks. Fixed names also let the engine find its table, let a
+policy allow a single queue, and keep the bill readable.
 """
 
 from dataclasses import dataclass
@@ -14,14 +14,14 @@ __all__ = ["FORWARDING", "RUNBOOKS", "SCRIBE", "STREAM_PORT", "Names"]
 
 PREFIX = "ic"
 RUNBOOKS = "runbooks/"
-"""The folder of the archive that a knowledge base reads."""
+"""The key prefix in the archive bucket from which the knowledge base reads."""
 SCRIBE = "IncidentCommanderScribe"
-"""Where a template says whom the scribe asks, and for how much at most."""
+"""The template metadata key that lists the LLM worker's models and its spending limit."""
 
 FORWARDING = "AWS-StartPortForwardingSessionToRemoteHost"
-"""The document of Systems Manager by which screens come in, and no other."""
+"""The only Systems Manager document that UI clients may use to connect."""
 STREAM_PORT = 8700
-"""Where the engine lets screens in, with TLS: those persons alone whose key the log knows."""
+"""The engine's TLS port for UI clients. It admits only users whose key is in the ledger."""
 
 
 @dataclass(frozen=True)
@@ -32,19 +32,19 @@ class Names:
 
     @property
     def prefix(self) -> str:
-        """What all names begin with, for instance ``ic-dev``."""
+        """The prefix of all resource names, such as ``ic-dev``."""
         return f"{PREFIX}-{self.environment.name}"
 
     def of(self, what: str) -> str:
-        """The name of ``what`` in this environment."""
+        """Return the name of the resource ``what`` in this environment."""
         return f"{self.prefix}-{what}"
 
     def stack(self, part: str) -> str:
-        """The name of a stack: ``Ic-dev-Storage``."""
+        """Return the name of a stack, such as ``Ic-dev-Storage``."""
         return f"Ic-{self.environment.name}-{part}"
 
     def arn(self, service: str, resource: str) -> str:
-        """The ARN of a resource of this account and region."""
+        """Return the ARN of a resource in this account and region."""
         place = self.environment
         return f"arn:aws:{service}:{place.region}:{place.account}:{resource}"
 
@@ -57,56 +57,60 @@ class Names:
 
     @property
     def state_table(self) -> str:
-        """The table of what is true for a while: heartbeats, canaries, connections."""
+        """The table of short-lived data: heartbeats, canaries and connections."""
         return self.of("state")
 
     @property
     def archive_bucket(self) -> str:
-        """The bucket of exports and reports; bucket names are shared by the whole world."""
+        """The bucket for exports and reports.
+
+        Its name has the account and region to be globally unique.
+        """
         return f"{self.of('archive')}-{self.environment.account}-{self.environment.region}"
 
     @property
     def access_log_bucket(self) -> str:
-        """The bucket that says who read the archive."""
+        """The bucket for the archive bucket's access logs."""
         return f"{self.of('access')}-{self.environment.account}-{self.environment.region}"
 
     # --- streams --------------------------------------------------------------------------------
 
     @property
     def event_stream(self) -> str:
-        """The Kinesis stream of everything that was ordered."""
+        """The Kinesis stream of all operations that consensus has ordered."""
         return self.of("events")
 
     @property
     def event_bus(self) -> str:
-        """The EventBridge bus for whoever wants to react."""
+        """The EventBridge bus to which other systems can subscribe."""
         return self.of("bus")
 
     @property
     def alarm_topic(self) -> str:
-        """Where alarms of the watched fleet arrive."""
+        """The SNS topic that receives the monitored fleet's alarms."""
         return self.of("alarms")
 
     def alarm_queue(self, process: str) -> str:
-        """Where they wait until one process has taken them: the engine, or an agent by its name.
+        """Return the name of the alarm queue for ``process``: the engine, or an agent by its name.
 
-        Each has its own, because a message goes to one reader only, and each sees for itself.
+        Each process has its own queue, because SQS delivers a message to one reader only and every
+        process must see each alarm itself.
         """
         return self.of(f"alarms-{process}")
 
     @property
     def alarm_dead_letters(self) -> str:
-        """Where an alarm ends that the engine failed to take, again and again."""
+        """The dead-letter queue for alarms that the engine repeatedly failed to process."""
         return self.of("alarms-dead")
 
     @property
     def people_topic(self) -> str:
-        """Where people are told."""
+        """The SNS topic for notifications to people."""
         return self.of("people")
 
     @property
     def knowledge_base(self) -> str:
-        """The parameter that says which knowledge base the scribe searches."""
+        """The SSM parameter with the ID of the knowledge base that the LLM worker searches."""
         return f"/incident-commander/{self.environment.name}/knowledge-base"
 
     # --- compute --------------------------------------------------------------------------------
@@ -123,29 +127,29 @@ class Names:
 
     @property
     def tunnel(self) -> str:
-        """The cluster, the task and the role by which screens reach the engine."""
+        """The name of the ECS cluster, task and role through which UI clients reach the engine."""
         return self.of("tunnel")
 
     def host(self, part: str) -> str:
-        """Where a part of the swarm is found inside the net."""
+        """Return the private DNS name of a swarm component."""
         return f"{part}.{self.internal_domain}"
 
     def service(self, part: str | AgentId) -> str:
-        """The ECS service, task family or role of one part of the swarm."""
+        """Return the name of a swarm component's ECS service, task family and role."""
         return self.of(part)
 
     def log_group(self, part: str) -> str:
-        """Where a part's log goes."""
+        """Return the name of a component's log group."""
         return f"/incident-commander/{self.environment.name}/{part}"
 
     @property
     def health_function(self) -> str:
-        """The Lambda that answers for the whole."""
+        """The Lambda function that reports the environment's health."""
         return self.of("health")
 
     @property
     def webhook_function(self) -> str:
-        """The Lambda that takes alarms from other systems."""
+        """The Lambda function that receives alarms from other systems."""
         return self.of("webhook")
 
     @property

@@ -1,4 +1,4 @@
-"""The key by which whoever deploys commands what he deploys: it is made on his machine and stays there."""
+"""The deploying user's operator key, which is created on the user's machine and never leaves it."""
 
 import getpass
 import re
@@ -12,7 +12,7 @@ __all__ = ["own_entry"]
 
 
 def own_entry(place: Environment, engines: Engines) -> tuple[str, str]:
-    """What this user is called and the public half of his key for ``place``, which is made at its first use."""
+    """Return the user's operator name and public key for ``place``. Create the key on first use."""
     name = Names(place).prefix
     engines.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     signer = Ed25519Signer.load_or_create(engines.key_file(name))

@@ -1,8 +1,8 @@
-"""Which agent runs in which availability zone, on what size of task, and what the loss of a zone costs: pure.
+"""Assigns agents to availability zones, sizes their tasks, and evaluates zone loss. No I/O.
 
-A lost zone stops agents; it does not make liars of them. So no loss can make two replicas disagree,
-and the one question is whether those that are left are still a quorum (PBFT §4.2: safety never
-depends on who answers, liveness does).
+Losing a zone stops agents but does not make them Byzantine, so it cannot make replicas disagree.
+The only question is whether the remaining agents still form a quorum (PBFT §4.2: safety does not
+depend on which replicas respond, but liveness does).
 """
 
 from dataclasses import dataclass
@@ -16,33 +16,37 @@ __all__ = ["Placement", "Sizes", "fargate_memory_mib", "place", "zones_to_surviv
 
 @dataclass(frozen=True)
 class Placement:
-    """Every agent's zone, and what follows from it."""
+    """The assignment of agents to availability zones, and its fault tolerance."""
 
     zone_of: dict[AgentId, str]
     """The zone that each agent is pinned to."""
     quorum: int
-    """Votes that a decision needs."""
+    """Number of votes that a decision needs."""
     spare_after_zone_loss: int
-    """Agents beyond the quorum that are left when the fullest zone is gone; negative: none decide."""
+    """Number of agents above the quorum after losing the fullest zone.
+
+    Negative if no quorum remains.
+    """
 
     @property
     def survives_zone_loss(self) -> bool:
-        """Whether the swarm goes on deciding when any one zone is gone."""
+        """Whether the swarm keeps a quorum after losing any one zone."""
         return self.spare_after_zone_loss >= 0
 
     def agents_in(self, zone: str) -> list[AgentId]:
-        """The agents that are lost with ``zone``."""
+        """Return the agents that run in ``zone``."""
         return [agent for agent, place in self.zone_of.items() if place == zone]
 
 
 def place(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
-    """Deal ``agents`` out to ``zones`` in turn, so that no zone holds more than it must.
+    """Assign ``agents`` to ``zones`` round-robin, so that they are spread as evenly as possible.
 
-    The five roles come in turn too, so agents of one role lie in different zones as long as the
-    number of zones does not divide five.
+    The five roles also rotate, so agents with the same role are in different zones unless the
+    number of zones divides five.
 
     Raises:
-        ValueError: no swarm has this size, no quorum is safe and live for it, or there is no zone.
+        ValueError: The swarm size is invalid or has no safe and live quorum, or the zones are
+            missing or repeated.
     """
     if not zones or len(set(zones)) != len(zones):
         raise ValueError(f"zones {', '.join(zones) or '(none)'}: name each zone once")
@@ -55,10 +59,10 @@ def place(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
 
 
 def zones_to_survive(agents: int, traitors: int) -> int:
-    """The fewest zones over which the swarm outlives the loss of one.
+    """Return the minimum number of zones with which the swarm survives the loss of one.
 
     Raises:
-        ValueError: no quorum is safe and live for these numbers, or not one agent is to spare.
+        ValueError: These numbers have no safe and live quorum, or the quorum needs every agent.
     """
     spare = agents - quorum_of(agents, traitors)
     if spare < 1:
@@ -68,7 +72,7 @@ def zones_to_survive(agents: int, traitors: int) -> int:
 
 @dataclass(frozen=True)
 class Sizes:
-    """What the parts of the swarm may use, in Fargate's units (1024 CPU units are one vCPU)."""
+    """The resource sizes of the swarm's components. For CPU, 1024 Fargate units are one vCPU."""
 
     engine_cpu: int
     engine_memory_mib: int
@@ -79,7 +83,7 @@ class Sizes:
     log_days: int
 
     def __post_init__(self) -> None:
-        """Refuse what Fargate would refuse an hour later."""
+        """Reject task sizes that Fargate would reject much later, during the deployment."""
         for part, cpu, memory_mib in (
             ("engine", self.engine_cpu, self.engine_memory_mib),
             ("agent", self.agent_cpu, self.agent_memory_mib),
@@ -89,7 +93,7 @@ class Sizes:
 
 
 def fargate_memory_mib(cpu: int) -> range | tuple[int, ...]:
-    """The memory sizes that Fargate offers with ``cpu`` units (ECS developer guide, task sizes)."""
+    """Return the memory sizes that Fargate offers for ``cpu`` (ECS developer guide, task sizes)."""
     match cpu:
         case 256:
             return (512, 1024, 2048)

@@ -1,7 +1,7 @@
-"""What the scribe may call on Bedrock: the models that its swarm's settings name, and no other (pure).
+"""Limits the LLM worker's Bedrock access to the models in the swarm's settings. No I/O.
 
-A profile of Bedrock's passes a call on to its model in any region of its geography. So the model behind it
-is open in all of them, but only to calls that come through that profile.
+An inference profile can route a call to its model in any region of its geography. That model is
+therefore allowed in all regions, but only for calls that come through the profile.
 """
 
 from collections.abc import Iterable
@@ -21,22 +21,25 @@ _GEOGRAPHIES = {
     "us-gov": ("us-gov-",),
     "global": ("",),
 }
-"""What the names of system-defined profiles begin with, and the regions that may call them."""
+"""The prefixes of system-defined inference profiles, each with the regions that may call them."""
 
 
 class Access(NamedTuple):
-    """ARNs that must be allowed."""
+    """The Bedrock ARNs that an IAM policy must allow."""
 
     called: tuple[str, ...]
-    """Models and profiles that are called by their names."""
+    """The models and inference profiles that are called directly."""
     behind: tuple[str, ...]
-    """Models that answer for a profile …"""
+    """The models that serve the inference profiles."""
     profiles: tuple[str, ...]
-    """… and through which ones alone."""
+    """The only inference profiles through which the models in ``behind`` may be called."""
 
 
 def access_to(models: Iterable[str], place: Place) -> Access:
-    """What calls to ``models`` from ``place`` need; each is an id, a profile's or an ARN."""
+    """Return the ARNs needed to call ``models`` from ``place``.
+
+    Each model is given as a model ID, an inference profile ID or an ARN.
+    """
     called, behind, profiles = list[str](), list[str](), list[str]()
     for model in dict.fromkeys(models):
         geography, _, rest = model.partition(".")
@@ -55,7 +58,7 @@ def access_to(models: Iterable[str], place: Place) -> Access:
 
 
 def geography_objection(models: Iterable[str], region: str) -> str:
-    """Which of ``models`` cannot be called from ``region``; empty where all can."""
+    """Describe the first of ``models`` that cannot be called from ``region``, or return ``""``."""
     for model in models:
         regions = _GEOGRAPHIES.get(model.partition(".")[0])
         if regions is not None and not region.startswith(regions):

@@ -1,7 +1,7 @@
-"""What goes into a container image or a Lambda: the files that belong in it, and no other.
+"""Copies the files for the container image and the Lambda functions into staging directories.
 
-The folders are filled anew for each synthesis from a list, not by leaving things out of the
-repository: a list of what belongs in it cannot forget a secret.
+The directories are rebuilt for each synthesis from an allowlist. Unlike a list of exclusions, an
+allowlist cannot include a secret by omission.
 """
 
 import shutil
@@ -18,15 +18,19 @@ IMAGE_PARTS = (
     "requirements/base.txt",
     "requirements/aws.txt",
 )
-"""All that the headless engine, an agent and the actuator need; and ``evaluate``, for what they record."""
+"""The files that go into the container image.
+
+They cover the headless engine, the agents and the actuator, plus ``evaluate`` for their recordings.
+"""
 _NEVER = shutil.ignore_patterns("__pycache__", "*.pyc")
 
 
 def stage_functions(scratch: Path) -> Path:
-    """A folder with the Lambdas' code, under the package names that it has here."""
+    """Stage the Lambda code under its usual package names, and return the directory."""
     folder = scratch / "functions"
     (folder / "infra").mkdir(parents=True)
-    # Ours finds former names with the engine's help, and a function has no engine.
+    # Use an empty ``__init__``: the real one imports the engine for renamed modules, and Lambdas do
+    # not have it.
     (folder / "infra" / "__init__.py").touch()
     shutil.copytree(
         REPOSITORY / "infra" / "functions", folder / "infra" / "functions", ignore=_NEVER
@@ -35,7 +39,7 @@ def stage_functions(scratch: Path) -> Path:
 
 
 def stage_image(scratch: Path) -> Path:
-    """The build context of the image: our code, its pins and the ``Dockerfile``."""
+    """Stage the image's build context (code, pinned requirements, ``Dockerfile``) and return it."""
     folder = scratch / "image"
     folder.mkdir(parents=True)
     for name in IMAGE_PARTS:

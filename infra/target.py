@@ -1,8 +1,7 @@
-"""Where the tools that are about to run would go, and whether that is where they may.
+"""Verifies that AWS calls would go to the intended account, region and endpoints.
 
-Three things decide where a call ends: the credentials' account, the region and the endpoint. All are
-taken from the very clients that will be used, not from what somebody believes is configured: a tool
-that overlooked an endpoint variable once deployed its tests into a real account.
+All three are read from the clients that will actually be used, not from the expected configuration.
+A tool that overlooked an endpoint variable once deployed its tests into a real account.
 """
 
 import ipaddress
@@ -27,31 +26,34 @@ __all__ = [
 ]
 
 AwsClient: TypeAlias = Any
-"""A client of a service: boto3 makes its methods at run time, from data."""
+"""A boto3 service client. Its methods are generated at run time, so there is no static type."""
 
 ASKED_SERVICES = ("cloudformation", "s3", "sts", "dynamodb", "iam", "ecs", "ssm")
-"""The services whose endpoints are looked at: a single one can be sent elsewhere by a variable."""
+"""The services whose endpoints are checked.
+
+An environment variable can redirect each one separately.
+"""
 
 
 class WrongTarget(Exception):
-    """The tools would go somewhere else than the environment lies."""
+    """The credentials, region or endpoints do not match the environment."""
 
 
 @dataclass(frozen=True)
 class Target:
-    """Where calls end."""
+    """The account, region and endpoints to which AWS calls go."""
 
     account: str
     region: str
     endpoints: Mapping[str, str]
-    """The address of each service that was looked at."""
+    """The endpoint URL of each checked service."""
 
 
 def check_addresses(environment: Environment, region: str, endpoints: Mapping[str, str]) -> None:
-    """Refuse a region or an endpoint that is not the environment's; asks nobody anything.
+    """Check that the region and endpoints match the environment, without any network call.
 
     Raises:
-        WrongTarget: one of them is another; names it, and the remedy.
+        WrongTarget: One of them does not match. The message names it and gives the fix.
     """
     if region != environment.region:
         raise WrongTarget(
@@ -72,10 +74,10 @@ def check_addresses(environment: Environment, region: str, endpoints: Mapping[st
 
 
 def check_account(environment: Environment, account: str) -> None:
-    """Refuse credentials of another account.
+    """Check that the credentials' account is the environment's account.
 
     Raises:
-        WrongTarget: the account is another; names both.
+        WrongTarget: The accounts differ. The message names both.
     """
     if account != environment.account:
         raise WrongTarget(
@@ -85,7 +87,10 @@ def check_account(environment: Environment, account: str) -> None:
 
 
 def is_loopback(endpoint: str) -> bool:
-    """Whether an address can only be this machine; a name counts only if it is ``localhost``."""
+    """Check whether an endpoint is a loopback address.
+
+    The only host name accepted is ``localhost``.
+    """
     host = urlsplit(endpoint).hostname or ""
     try:
         return ipaddress.ip_address(host).is_loopback
@@ -94,27 +99,27 @@ def is_loopback(endpoint: str) -> bool:
 
 
 def is_amazon(endpoint: str) -> bool:
-    """Whether an address is one of AWS's own, over TLS."""
+    """Check whether an endpoint is an HTTPS address in an AWS domain."""
     parts = urlsplit(endpoint)
     host = parts.hostname or ""
     return parts.scheme == "https" and host.endswith((".amazonaws.com", ".amazonaws.com.cn"))
 
 
 def banner(environment: Environment) -> str:
-    """One line that names the target wherever something is about to happen."""
+    """Return a one-line description of the target, which is shown before each operation."""
     where = "emulator on loopback" if environment.emulated else "AWS"
     return f"{environment.name}: {where}, account {environment.account}, {environment.region}"
 
 
 def confirm_target(environment: Environment, session: "boto3.Session") -> Target:
-    """Where the clients of ``session`` go, once it is certain that this is the environment.
+    """Verify that ``session`` points at the environment, and return the target.
 
-    STS is asked whose the credentials are only after region and endpoints were found to be right.
+    STS is queried for the credentials' account only after the region and endpoints are verified.
 
     Raises:
-        WrongTarget: they would go somewhere else.
-        botocore.exceptions.BotoCoreError: there are no credentials, or STS cannot be reached.
-        botocore.exceptions.ClientError: STS refuses them.
+        WrongTarget: The session points somewhere else.
+        botocore.exceptions.BotoCoreError: There are no credentials, or STS is unreachable.
+        botocore.exceptions.ClientError: STS rejects the credentials.
     """
     region = str(session.region_name or "")
     if not region:

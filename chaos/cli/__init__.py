@@ -1,1 +1,1 @@
-"""``main.py up``, and what it shares with the drills of the laboratory."""
+"""The ``main.py up`` command and the helpers that it shares with ``main.py drill``."""

@@ -1,4 +1,4 @@
-"""``--against-swarm`` of ``up`` and ``drill``: which harm there is, and what swarm it needs."""
+"""The ``--against-swarm`` option: the available agent faults and the swarm size they need."""
 
 from chaos.drill import environment
 from chaos.drill.attack_swarm import KILL_PRIMARY, KILL_SHARE, SIZE_FOR_SHARE
@@ -11,12 +11,12 @@ HARMS = (KILL_PRIMARY, KILL_SHARE, *HINDRANCES, *(f"byzantine:{kind}" for kind i
 
 
 def size_for(agents: int | None, harm: str | None) -> int:
-    """How many agents there are, unless ``agents`` says so: enough for the harm to be survived."""
+    """Return ``agents`` if given, otherwise a swarm size that tolerates the agent fault."""
     return agents or (SIZE_FOR_SHARE if harm == KILL_SHARE else environment.SIZE)
 
 
 def traitor_of(harm: str | None, size: int) -> Traitor | None:
-    """Whom ``--against-swarm byzantine:KIND`` turns."""
+    """Return the agent that ``--against-swarm byzantine:KIND`` makes Byzantine, if any."""
     word, _, kind = (harm or "").partition(":")
     if word != "byzantine":
         return None

@@ -1,4 +1,4 @@
-"""Which experiments there are, and which of those that were asked for this machine can do."""
+"""Listing of experiments, and selection of those that this machine supports."""
 
 import sys
 from collections.abc import Sequence
@@ -9,7 +9,7 @@ from engine.cli import CommandError
 
 
 def print_experiments() -> int:
-    """Print what can be broken, and whether it can be here."""
+    """Print all experiments and whether this machine supports each one."""
     known = catalogue()
     width = max(len(experiment.name) for experiment in known)
     for experiment in known:
@@ -20,10 +20,12 @@ def print_experiments() -> int:
 
 
 def possible(asked: Sequence[str], *, every: bool) -> list[str]:
-    """Of the experiments that were ``asked`` for, or all, those that this machine can do; says which it cannot.
+    """Return the requested experiments that this machine supports.
+
+    With ``every``, all experiments are considered. Unsupported ones are reported on stderr.
 
     Raises:
-        CommandError: none of them is left.
+        CommandError: None of the requested experiments is supported.
     """
     names = [it.name for it in catalogue()] if every else list(asked)
     needs = {name: missing(find(name).extension.needs) for name in names if name not in ALIASES}

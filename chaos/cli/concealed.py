@@ -1,7 +1,7 @@
-"""Keeps what is rehearsed out of this process's arguments, where any process could read it.
+"""Hides the drill's name from the command line, which any process could read.
 
-The command starts itself anew, in the same process, with nothing but a file descriptor as argument:
-what the user asked for lies in memory behind it.
+The command re-executes itself in the same process with only a file descriptor as its argument. The
+descriptor refers to an in-memory file that holds the original arguments.
 """
 
 import argparse
@@ -15,13 +15,13 @@ _OPTION = "--concealed"
 
 
 def add_descriptor(parser: argparse.ArgumentParser) -> None:
-    """Declare the hidden option that carries the descriptor."""
+    """Add the hidden option that passes the file descriptor."""
     parser.add_argument(_OPTION, type=int, default=None, help=argparse.SUPPRESS)
 
 
 def conceal(args: argparse.Namespace) -> argparse.Namespace:
-    """The arguments as the user gave them, in a process whose command line does not show them."""
-    # What main.py hands in as functions it hands in to the new program again.
+    """Return the user's arguments, after re-executing to remove them from the command line."""
+    # Skip the functions that main.py injects: it injects them again after the exec.
     given = {
         name: value
         for name, value in vars(args).items()

@@ -1,4 +1,4 @@
-"""``main.py up``: a fleet, the swarm that looks after it, and the console in front of it."""
+"""The ``main.py up`` command: starts a demo fleet, the swarm that monitors it, and the console."""
 
 import argparse
 import asyncio
@@ -34,13 +34,13 @@ from engine.teller.settings import read_tell
 __all__ = ["add_arguments", "run"]
 
 SHOWN_S = 60.0
-"""A window on a loaded machine without a graphics card takes 20 s; the drill does not wait for ever."""
+"""How long a drill waits for the 3D window. It takes 20 s on a loaded machine without a GPU."""
 LEAVE_RUNNING = 3
-"""What a console that was started with the run answers when only it shall end."""
+"""Exit code of the console when the user closes it but wants the instance to keep running."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's options to ``parser``."""
     parser.add_argument(
         "--fleet", default="shop", metavar="NAME_OR_TOML", help="which fleet (default: shop)"
     )
@@ -86,7 +86,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_drill(parser: argparse.ArgumentParser) -> None:
-    """Declare what breaks: in an installed copy the story without a word, as ``make run`` tells it."""
+    """Add the drill options.
+
+    An installed copy runs the demo drill by default, like ``make run``.
+    """
     default = "demo" if INSTALLED else None
     drills = parser.add_mutually_exclusive_group()
     drills.add_argument(
@@ -101,12 +104,12 @@ def _add_drill(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Run until the console is left, or until Ctrl-C."""
+    """Run the demo until the user closes the console or presses Ctrl-C."""
     if args.window and args.concealed is None:
         _see_to_a_window(install=not args.no_install)
     args = conceal(args)
     ensure(("shop",), DEMONSTRATION, install=not args.no_install)
-    # Textual draws on standard error.
+    # Textual draws on stderr, so that must be a terminal too.
     plain = args.plain or not all(it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr))
     try:
         return asyncio.run(_up(args, plain=plain))
@@ -115,7 +118,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _see_to_a_window(*, install: bool) -> None:
-    """Refuse at once what would fail in half a minute."""
+    """Check now that the 3D window can open, instead of failing after half a minute."""
     if not (os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY")):
         raise CommandError(
             "--window: there is no screen here (neither DISPLAY nor WAYLAND_DISPLAY is set)",
@@ -125,7 +128,7 @@ def _see_to_a_window(*, install: bool) -> None:
 
 
 def _look_into_files(args: argparse.Namespace) -> None:
-    """Refuse files that lack what they were named for."""
+    """Reject notification and LLM settings files that lack the required section."""
     if args.tell is not None and read_tell(Path(args.tell)) is None:
         raise CommandError(f"{args.tell}: no [tell] there; see docs/telling.md", exit_code=2)
     if args.models is not None and read_models(Path(args.models)) is None:
@@ -159,7 +162,7 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
         console = await _open_console(running, plain=plain)
         window = await _open_window(running) if args.window else None
         if window is not None and experiment is not None:
-            # Whoever opens a window for a drill wants to see it from its beginning.
+            # A user who opens the window for a drill wants to see the drill from its start.
             await _until_shown(window, stop)
         drill = None
         if experiment is not None:
@@ -167,7 +170,7 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
                 _rehearse(Drill(running, experiment, "swarm", harm), summary, plain=plain)
             )
         try:
-            # A story that is only told is nothing that one could leave: the window is in front.
+            # Plain output cannot be closed by the user, so closing the window ends the demo.
             in_front = window if window is not None and plain else console
             ended_by = await _until_over(running, in_front, stop)
         finally:
@@ -175,7 +178,7 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
             if window is not None:
                 await end(window)
             if drill is not None:
-                # It takes its fault out before it is over.
+                # The drill reverts its fault before it exits.
                 drill.cancel()
                 with suppress(asyncio.CancelledError):
                     await drill
@@ -187,7 +190,10 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
 
 
 def _rules(why: str, *, dry_run: bool) -> Rules:
-    """How much the swarm may do alone, which is said where it is not the usual; ``why`` nobody is asked."""
+    """Return the automation rules, and print them if they differ from the default.
+
+    A non-empty ``why`` is the reason why actions run without approval.
+    """
     if dry_run:
         _say("dry run: the swarm changes nothing, and says what it would do")
         return DRY_RULES
@@ -200,14 +206,14 @@ def _rules(why: str, *, dry_run: bool) -> Rules:
 async def _until_over(
     running: World, screen: asyncio.subprocess.Process, stop: asyncio.Event
 ) -> str:
-    """Wait until somebody ends the run; who: ``signal``, ``screen`` or ``fleet``."""
+    """Wait until the demo should stop. Return the cause: ``signal``, ``screen`` or ``fleet``."""
     signalled = asyncio.create_task(stop.wait(), name="signal")
     fleet = asyncio.create_task(running.fleet_ended(), name="fleet")
     left = asyncio.create_task(screen.wait(), name="screen")
     try:
         done, _ = await asyncio.wait({signalled, fleet, left}, return_when=asyncio.FIRST_COMPLETED)
         if left in done and screen.returncode == LEAVE_RUNNING:
-            Terminal()  # Whoever leaves it running may close that too.
+            Terminal()  # The user may close the terminal too.
             _say(
                 "the run goes on, without this terminal too: main.py console shows it again, "
                 f"Ctrl-C here or kill {os.getpid()} ends it"
@@ -224,14 +230,14 @@ async def _open_console(running: World, *, plain: bool) -> asyncio.subprocess.Pr
 
 
 async def _open_window(running: World) -> asyncio.subprocess.Process:
-    """The window; its standard output closes once it shows the swarm, or when it ends."""
+    """Start the 3D window. Its stdout closes when it displays the swarm or exits."""
     return await _open_screen(
         running, "window", "--no-install", "--announce", stdout=asyncio.subprocess.PIPE
     )
 
 
 async def _until_shown(window: asyncio.subprocess.Process, stop: asyncio.Event) -> None:
-    """Wait until the window shows the swarm, or has ended, or somebody ends the run; not for ever."""
+    """Wait, with a timeout, until the window displays the swarm or exits, or ``stop`` is set."""
     assert window.stdout is not None
     shown = asyncio.ensure_future(window.stdout.readline())
     stopped = asyncio.ensure_future(stop.wait())
@@ -247,14 +253,14 @@ async def _open_screen(
 ) -> asyncio.subprocess.Process:
     argv = [sys.executable, str(PROJECT / "main.py"), *words]
     argv += ["--run-dir", str(running.paths.root)]
-    # It has our terminal as its standard input, so only the kernel can tie it to us.
+    # Its stdin is our terminal and not a pipe, so only a parent-death signal can stop it with us.
     return await asyncio.create_subprocess_exec(
         *argv, preexec_fn=dying_with(os.getpid(), signal.SIGTERM), stdout=stdout
     )
 
 
 async def _rehearse(drill: Drill, summary: list[str], *, plain: bool) -> None:
-    """Run the drill beside the console; what it measured is told when it is over."""
+    """Run the drill while the console is open, and report the result when it ends."""
     try:
         record = await drill.run()
         await drill.let_customers_return()

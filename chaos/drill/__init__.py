@@ -1,4 +1,4 @@
-"""Drills: a real fault, whoever mends it, and what was measured."""
+"""Drills: inject a real fault, let a responder fix it, and measure the result."""
 
 from engine.former_names import offering
 

@@ -1,4 +1,7 @@
-"""That a drill runs, for screens: never what it breaks, so that no responder learns more than people do."""
+"""Marker file that lets UI clients show that a drill is in progress.
+
+The marker does not name the fault, so responders get no more information than people do.
+"""
 
 import os
 from pathlib import Path
@@ -10,23 +13,23 @@ from engine.paths import RunPaths
 
 
 class _Note(msgspec.Struct, frozen=True):
-    """What lies in the run's folder while a drill runs."""
+    """Content of the marker file, which is in the data directory during a drill."""
 
     pid: int
 
 
 def announce(paths: RunPaths) -> None:
-    """Say that this process rehearses in the run at ``paths``."""
+    """Record that this process is running a drill on the instance at ``paths``."""
     replace_file(paths.drill_note, msgspec.json.encode(_Note(os.getpid())), mode=PRIVATE)
 
 
 def withdraw(paths: RunPaths) -> None:
-    """Say that it is over."""
+    """Remove the marker at the end of the drill."""
     paths.drill_note.unlink(missing_ok=True)
 
 
 def running(paths: RunPaths) -> bool:
-    """Whether somebody rehearses in the run at ``paths``: a process that is gone does not."""
+    """Check whether a live process is running a drill on the instance at ``paths``."""
     return _alive(paths.drill_note)
 
 

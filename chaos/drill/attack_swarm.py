@@ -1,7 +1,7 @@
-"""Harm to the responders themselves, at the moment when they are needed, and how they get over it.
+"""Kills agents during a drill and measures how the swarm recovers.
 
-Whom to kill is drawn by the drill's seed. What came of it is seen as any screen sees it: from what
-the agents say of themselves.
+The drill's seed selects the agents. Recovery is observed as a UI client would see it, from the
+status that the agents report.
 """
 
 import asyncio
@@ -21,37 +21,39 @@ KILL_PRIMARY = "kill-primary"
 KILL_SHARE = "kill-30-percent"
 SHARE_PERCENT = 30
 SIZE_FOR_SHARE = 15
-"""Three of each role: 30 % of them are the four that consensus tolerates."""
+"""Three agents of each role. 30 % of 15 is four, the most failures that consensus tolerates."""
 WITHIN_S = 45.0
 POLL_S = 0.05
 
 
 class Harmed(msgspec.Struct):
-    """Who was killed when, and how long it took to get over it; seconds count from the kill."""
+    """The agents hit by a fault and their recovery times, in seconds since the fault."""
 
     restarts: Mapping[str, int]
-    """How often each victim had been started again before; the primary first."""
+    """Restart count of each affected agent before the fault. The primary comes first."""
     at_ns: int
     view: int
-    """The view in which they were killed."""
+    """The consensus view at the time of the fault."""
     noticed_s: float | None = None
-    """Until f+1 agents were in a later view: the primary is given up. None where it was back before
-    anybody waited for it."""
+    """Time until f+1 agents moved to a later view, which replaces the primary.
+
+    None if the primary recovered before any agent timed out on it.
+    """
     back_s: float | None = None
-    """Until every victim was well again, as a new process in the view of the others."""
+    """Time until every affected agent was healthy again, as a new process in the current view."""
 
     @property
     def victims(self) -> tuple[str, ...]:
-        """Who was killed."""
+        """The names of the affected agents."""
         return tuple(self.restarts)
 
 
 class NobodyToHarm(RuntimeError):
-    """The victims are down already; the message says who."""
+    """An agent fault cannot be injected because its target is down. The message names the agent."""
 
 
 def victims_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[str, ...]:
-    """Whom ``kind`` kills of ``agents``: the primary first, the others as the seed draws them."""
+    """Return the agents that ``kind`` kills: the primary first, then others chosen by ``seed``."""
     others = [agent for agent in agents if agent != primary]
     count = len(agents) * SHARE_PERCENT // 100 if kind == KILL_SHARE else 1
     drawn = random.Random(seed).sample(others, max(0, count - 1))
@@ -59,18 +61,18 @@ def victims_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tup
 
 
 class Killing:
-    """One kill, and what follows from it."""
+    """Kills a set of agents once and tracks their recovery."""
 
     def __init__(self, paths: RunPaths, screen: Screen) -> None:
-        """Look through ``screen``, which somebody else keeps up to date."""
+        """Read the swarm's state from ``screen``, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
 
     def strike(self, kind: str, seed: int) -> Harmed:
-        """Kill them all at once.
+        """Kill all selected agents at the same time.
 
         Raises:
-            NobodyToHarm: one of them is down.
+            NobodyToHarm: One of them is already down.
         """
         swarm = self._screen.state.swarm
         if swarm is None:
@@ -86,7 +88,10 @@ class Killing:
         return Harmed(restarts, at_ns, swarm.view)
 
     async def follow(self, harmed: Harmed) -> None:
-        """Note when it was noticed and when all were back; ends then, or when its time is over."""
+        """Record the times of the view change and of full recovery.
+
+        Return on recovery or timeout.
+        """
         loop = asyncio.get_running_loop()
         while (passed_s := loop.time() - harmed.at_ns / 1e9) < WITHIN_S:
             state = self._screen.state
@@ -103,7 +108,7 @@ class Killing:
 
 
 def is_back(row: AgentRow, restarts: int, view: int) -> bool:
-    """Whether an agent that had been started ``restarts`` times is well as a new process in ``view``."""
+    """Check whether an agent is healthy, has more than ``restarts`` restarts and reached ``view``."""
     return row.restarts > restarts and row.health is Health.OK and row.view >= view
 
 

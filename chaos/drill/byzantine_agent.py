@@ -1,9 +1,9 @@
-"""Agents that lie: a real agent process, its real replica, and a bus that says something else.
+"""A Byzantine agent for drills: a real agent process whose outgoing messages are altered.
 
-A traitor has its own key and its own bus user, as any agent that was taken over would have. What it
-can do is done to what it sends: ``Treason`` turns one honest message into what goes out instead
-(pure), ``LyingBus`` carries that out. It is honest until it is told to begin. The engine knows none
-of this: a drill starts the process in place of an agent (``python -m chaos.drill.byzantine_agent``).
+Like a compromised agent, it has its own key and bus user. ``Treason`` maps each honest message to
+the messages sent in its place (no I/O), and ``LyingBus`` sends them. The agent behaves honestly
+until it is signalled to begin. The engine is unaware of this: a drill starts the process in place
+of an agent (``python -m chaos.drill.byzantine_agent``).
 """
 
 import argparse
@@ -62,22 +62,22 @@ KINDS = (
     "flood",
 )
 PROVABLE = frozenset({"conflicting_votes", "equivocating_primary", "lying_assessor"})
-"""What leaves two signatures that contradict each other; nothing else may convict anyone."""
+"""Kinds that produce two contradicting signatures. No other kind may get an agent quarantined."""
 LEADING = frozenset({"strategic_delay", "silent", "equivocating_primary"})
-"""Worst when it is the primary who does it."""
+"""Kinds that do the most harm when the Byzantine agent is the primary."""
 DELAY_MS = 600
-"""Just below the timeout after which a primary is given up."""
+"""Message delay, just below the timeout after which the primary is replaced."""
 FLOOD = 40
-"""Messages sent for each honest one."""
+"""Number of messages sent for each honest message."""
 MOST_UNDER_WAY = 4096
 _STAMP = 8
-"""Bytes before each frame on the bus."""
+"""Number of bytes that precede each frame on the bus."""
 
 log = structlog.get_logger()
 
 
 class Parcel(NamedTuple):
-    """One message to publish, after a while."""
+    """A message to publish, optionally after a delay."""
 
     subject: str
     payload: bytes
@@ -85,15 +85,15 @@ class Parcel(NamedTuple):
 
 
 class Treason:
-    """What one traitor sends instead of what it should."""
+    """Computes the messages that a Byzantine agent sends in place of its honest ones."""
 
     def __init__(
         self, kind: str, me: AgentId, signer: Signer, genesis: Genesis, chance: random.Random
     ) -> None:
-        """Lie in the way of ``kind``, with the key of ``me`` alone.
+        """Set up the misbehaviour ``kind``, using only the key of agent ``me``.
 
         Raises:
-            ValueError: there is no such kind.
+            ValueError: ``kind`` is unknown.
         """
         if kind not in KINDS:
             raise ValueError(f"no kind of traitor {kind!r}: {', '.join(KINDS)}")
@@ -108,7 +108,7 @@ class Treason:
         self._framed = 0
 
     def outgoing(self, subject: str, payload: bytes) -> Sequence[Parcel]:
-        """What goes out instead of ``payload``."""
+        """Return the messages to send in place of ``payload``."""
         honest = Parcel(subject, payload)
         word = subject.split(".", 1)[0]
         match self._kind:
@@ -139,7 +139,7 @@ class Treason:
         return payload[:place] + bytes([changed]) + payload[place + 1 :]
 
     def _forgeries(self, subject: str, payload: bytes) -> Sequence[Parcel]:
-        """The same vote, in the names of all, with signatures that none of them made."""
+        """Return a forged copy of a vote in the name of every agent, with invalid signatures."""
         message = self._vote_in(payload)
         if message is None:
             return ()
@@ -160,10 +160,10 @@ class Treason:
             return None
         return message if isinstance(message, (Prepare, Commit)) else None
 
-    # --- two faces ------------------------------------------------------------------------------
+    # --- equivocation -----------------------------------------------------------------------------
 
     def _split(self, subject: str, payload: bytes) -> Sequence[Parcel]:
-        """Tell half of the others one thing, and the rest another."""
+        """Send the honest message to half of the peers and a conflicting one to the rest."""
         lie = self._lie(decode_packet(payload[_STAMP:]))
         if lie is None or subject != f"pbft.{self._me}":
             return (Parcel(subject, payload),)
@@ -192,7 +192,7 @@ class Treason:
             return Proposal(self._committee.sign(self._signer, header), batch)
         return None
 
-    # --- lies to the council --------------------------------------------------------------------
+    # --- false operations for the state machine ---------------------------------------------------
 
     def _submission(self, operations: tuple[Operation, ...], above: int = 0) -> bytes:
         self._counter = max(self._counter, above) + 1
@@ -203,7 +203,7 @@ class Treason:
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
     def _other_assessments(self, payload: bytes) -> Sequence[Parcel]:
-        """The opposite of each assessment, signed as well."""
+        """Return a signed submission with the opposite verdict for each assessment in ``payload``."""
         said = submission_in(payload)
         lies = tuple(
             msgspec.structs.replace(it, verdict=_opposite(it.verdict))
@@ -215,7 +215,10 @@ class Treason:
         return (Parcel(f"submit.{self._me}", self._submission(lies, said.counter)),)
 
     def _accusations(self, payload: bytes) -> Sequence[Parcel]:
-        """Charges against each other agent, with everything for a proof but its signature."""
+        """Return a false accusation of the next peer.
+
+        Its evidence lacks only that peer's signature.
+        """
         if self._framed >= len(self._peers):
             return ()
         victim = self._peers[self._framed]
@@ -236,22 +239,22 @@ def _opposite(verdict: Verdict) -> Verdict:
 
 
 class LyingBus:
-    """A bus that passes what it hears on as it is, and what is said through ``Treason``."""
+    """A bus wrapper that alters outgoing messages with ``Treason``. Incoming ones are unchanged."""
 
     def __init__(self, bus: Bus, treason: Treason) -> None:
-        """Honest until ``begin``."""
+        """Wrap ``bus``. Messages are unchanged until ``begin`` is called."""
         self._bus = bus
         self._treason = treason
         self._begun = False
         self._under_way: set[asyncio.Task[None]] = set()
 
     def begin(self) -> None:
-        """Be a traitor from now on."""
+        """Start altering outgoing messages."""
         log.warning("treason_begins")
         self._begun = True
 
     async def publish(self, subject: str, payload: bytes) -> None:
-        """Say what a traitor says."""
+        """Publish ``payload``, or its Byzantine replacement once ``begin`` has been called."""
         if not self._begun:
             await self._bus.publish(subject, payload)
             return
@@ -268,28 +271,31 @@ class LyingBus:
         await self._bus.publish(parcel.subject, parcel.payload)
 
     async def subscribe(self, subject: str, handler: Handler) -> None:
-        """Hear what everyone hears."""
+        """Subscribe on the underlying bus, without altering incoming messages."""
         await self._bus.subscribe(subject, handler)
 
     @property
     def dropped(self) -> int:
-        """As the bus below has it."""
+        """Number of messages that the underlying bus has dropped."""
         return self._bus.dropped
 
     async def close(self) -> None:
-        """Say nothing more."""
+        """Cancel the delayed messages and close the underlying bus."""
         for task in self._under_way:
             task.cancel()
         await self._bus.close()
 
 
 def traitor_for(kind: str, agents: Sequence[AgentId]) -> AgentId:
-    """Which of ``agents`` a drill turns: the first primary where leading matters, else the last."""
+    """Return the agent that a drill makes Byzantine.
+
+    This is the initial primary for the kinds in ``LEADING``, and the last agent otherwise.
+    """
     return agents[0] if kind in LEADING else agents[-1]
 
 
 async def _betray(paths: RunPaths, agent: AgentId, kind: str) -> None:
-    from engine.agents.process import run_agent  # A drill asks this module for names only.
+    from engine.agents.process import run_agent  # Drills import this module only for its names.
 
     loop = asyncio.get_running_loop()
 
@@ -298,13 +304,13 @@ async def _betray(paths: RunPaths, agent: AgentId, kind: str) -> None:
         loop.add_signal_handler(signal.SIGUSR1, lying.begin)
         return lying
 
-    # A drill that begins too early must not end this process.
+    # An early SIGUSR1 from the drill must not terminate this process.
     loop.add_signal_handler(signal.SIGUSR1, lambda: None)
     await run_agent(paths, agent, corrupted)
 
 
 def main() -> int:
-    """Be one agent of a run, and a traitor once SIGUSR1 says so."""
+    """Run one agent of an instance. The agent becomes Byzantine on SIGUSR1."""
     parser = argparse.ArgumentParser(prog="python -m chaos.drill.byzantine_agent")
     parser.add_argument("--run-dir", type=Path, required=True)
     parser.add_argument("--id", type=agent_id, required=True)

@@ -1,7 +1,8 @@
-"""The engine's drills: says that one runs, and starts those that an operator orders from a screen.
+"""Drill support for the engine: reports drill status and starts drills requested from a UI.
 
-A drill that was ordered is a process of its own (``chaos.drill.ordered_run``), tied to the engine by the kernel
-and by a pipe: when the engine ends, however it ends, the drill ends and its fault is taken out.
+A requested drill runs in its own process (``chaos.drill.ordered_run``), tied to the engine by a
+parent-death signal and a pipe. When the engine exits for any reason, the drill stops and its fault
+is reverted.
 """
 
 import asyncio
@@ -28,17 +29,20 @@ FIRST = (
     *("kill-payments", "bad-deploy", "leak", "quiet", "hang"),
     *("two-at-once", "poisoned-log", "silent-link", "harmless-release"),
 )
-"""Screens have a digit for nine of them: these are the most different from each other."""
+"""The experiments listed first. UIs have digit keys for nine, so these are the most varied nine."""
 MAX_SEED = 1 << 32
 MAX_SAID_BYTES = 4_096
 CLOSE_S = 20.0
-"""How long a drill may take to take its fault out, before it is killed; its watchdog then does it."""
+"""Time that a drill gets to revert its fault.
+
+After that it is killed and its watchdog reverts it.
+"""
 
 log = structlog.get_logger()
 
 
 class Drills:
-    """Implements ``engine.stream.drilling.Drills`` for the run at ``paths``."""
+    """Implementation of ``engine.stream.drilling.Drills`` for the instance at ``paths``."""
 
     def __init__(self, paths: RunPaths) -> None:
         self._paths = paths
@@ -50,14 +54,17 @@ class Drills:
 
     @property
     def row(self) -> DrillRow:
-        """What screens show: that a drill runs, never what it breaks while it does."""
+        """The drill status for UI clients. It does not name the fault while a drill is running."""
         runs = self._busy
         if runs:
             return DrillRow(runs, WORDS, self._offered())
         return DrillRow(runs, "", self._offered(), self._last, self._passed)
 
     async def order(self, order: DrillOrder) -> str:
-        """Begin what an operator ordered; why not, or empty."""
+        """Start the drill that an operator requested.
+
+        Return the reason for a refusal, or ``""``.
+        """
         if not self._offered():
             return "this fleet may not be drilled: its manifest does not say drillable = true"
         known = {it.name: it for it in catalogue()}.get(order.experiment)
@@ -79,14 +86,15 @@ class Drills:
         return ""
 
     async def close(self) -> None:
-        """End the drill that was ordered, if it still runs: its fault is taken out first."""
+        """Stop the requested drill if it is still running. The drill reverts its fault first."""
         process, listening = self._process, self._listening
         if process is None or listening is None:
             return
         assert process.stdin is not None
         process.stdin.close()
         try:
-            # In a task that is being cancelled, the ``asyncio.timeout`` of Debian 12's Python cancels instead.
+            # On Debian 12's Python, ``asyncio.timeout`` raises a cancellation instead of a timeout
+            # in a task that is being cancelled.
             await asyncio.wait_for(process.wait(), CLOSE_S)
         except TimeoutError:
             process.kill()
@@ -98,7 +106,10 @@ class Drills:
         return ours or running(self._paths)
 
     def _offered(self) -> tuple[str, ...]:
-        """The experiments, where the fleet may be drilled; the manifest is pinned, so asked once."""
+        """Return the available experiments, or none if the fleet does not allow drills.
+
+        The manifest is pinned, so the result is cached.
+        """
         if self._offers is None:
             try:
                 drillable = read_manifest(self._paths.manifest).drillable
@@ -111,7 +122,10 @@ class Drills:
         return self._offers
 
     async def _start(self, order: DrillOrder) -> None:
-        """Start the process; what it is to do goes in by its standard input, where nobody reads it."""
+        """Start the drill process.
+
+        The request goes to its stdin, which other processes cannot read.
+        """
         with (self._paths.engine / "drill.err").open("wb") as errors:
             self._process = await asyncio.create_subprocess_exec(
                 *python("chaos.drill.ordered_run", "--run-dir", str(self._paths.root)),
@@ -125,16 +139,16 @@ class Drills:
         self._listening = asyncio.create_task(self._listen(self._process))
         assert self._process.stdin is not None
         line = msgspec.json.encode({"experiment": order.experiment, "seed": order.seed})
-        # A process that is gone already says so by its end.
+        # If the process has already exited, its exit status reports the failure.
         with suppress(ConnectionError):
             self._process.stdin.write(line + b"\n")
             await self._process.stdin.drain()
 
     async def _listen(self, process: asyncio.subprocess.Process) -> None:
-        """Keep the last line that the drill says: what came of it."""
+        """Wait for the drill to exit, and store its last output line as the result."""
         assert process.stdout is not None
         said = ""
-        with suppress(ValueError):  # a line that is too long is not one of ours
+        with suppress(ValueError):  # the drill never writes a line this long
             while line := await process.stdout.readline():
                 said = line.decode(errors="replace").strip()
         await process.wait()

@@ -1,7 +1,8 @@
-"""A fleet and, beside it, the swarm that looks after it: started together, ended together.
+"""Starts and stops a demo fleet together with the swarm that monitors it.
 
-Everything that runs is a child of this process, tied to it by the kernel and by a pipe: when it
-ends, however it ends, they end too, and the orchestrator undoes what is still broken first.
+Every process is a child of this one, tied to it by a parent-death signal and a pipe. When this
+process exits for any reason, the children exit too. The orchestrator first reverts any active
+faults.
 """
 
 import asyncio
@@ -38,32 +39,35 @@ from engine.vocabulary import AgentId, AuthorId
 PROJECT = Path(__file__).resolve().parents[2]
 FLEETS = PROJECT / "assets" / "fleets"
 PYTHONPATH = MappingProxyType({"PYTHONPATH": str(PROJECT)})
-"""For a child that is a module of ours, wherever this was started from."""
+"""Environment that lets a child process import this project from any working directory."""
 OPERATOR = AuthorId("operator")
 SIZE = 5
-"""Agents of a swarm, unless somebody asks for more."""
+"""Default number of agents in a swarm."""
 START_S = 40.0
-"""A fleet that is not up by then will not come up: on a loaded two-core machine it takes 8."""
+"""Timeout for the fleet's startup, which takes 8 s on a loaded two-core machine."""
 
 log = structlog.get_logger()
 
 
 class Traitor(NamedTuple):
-    """An agent that a drill turns, and how it lies; see ``chaos.drill.byzantine_agent``."""
+    """The agent that a drill makes Byzantine, and its misbehaviour.
+
+    See ``chaos.drill.byzantine_agent``.
+    """
 
     agent: AgentId
     kind: str
 
 
 class BrokenWorld(RuntimeError):
-    """The fleet or the swarm did not come up; the message says where to look."""
+    """The fleet or the swarm failed to start. The message points to the cause."""
 
 
 def manifest_path(fleet: str) -> Path:
-    """The manifest that ``fleet`` names: a file, or one of ours by name.
+    """Return the manifest path for ``fleet``, which is a file path or a bundled fleet's name.
 
     Raises:
-        Malformed: there is none of that name.
+        Malformed: No such manifest exists.
     """
     path = Path(fleet)
     if path.suffix == ".toml" and path.exists():
@@ -76,7 +80,7 @@ def manifest_path(fleet: str) -> Path:
 
 
 def prepare(manifest: Path, rules: Rules) -> RunPaths:
-    """A new run's folder with its manifest, policy, tokens and the operator's and probe's keys."""
+    """Create a data directory with the manifest, policy, tokens, operator key and probe key."""
     read_manifest(manifest)
     paths = RunPaths(Path(tempfile.mkdtemp(prefix="incident-commander-"))).make()
     shutil.copyfile(manifest, paths.manifest)
@@ -89,7 +93,7 @@ def prepare(manifest: Path, rules: Rules) -> RunPaths:
 
 
 class World:
-    """A running fleet, and the swarm where there is one."""
+    """A running demo fleet and, optionally, its swarm."""
 
     def __init__(
         self,
@@ -99,7 +103,7 @@ class World:
         traitor: Traitor | None = None,
         size: int = SIZE,
     ) -> None:
-        """Nothing is started yet; see ``running``."""
+        """Configure the environment without starting any process. See ``running``."""
         self.paths = paths
         self.size = size
         self.traitor = traitor
@@ -109,14 +113,14 @@ class World:
 
     @property
     def engine_pid(self) -> int:
-        """The engine's process, 0 while it is down."""
+        """The engine's process ID, or 0 while the engine is down."""
         return next((state.pid for state in self.supervisor.states if state.name == "engine"), 0)
 
     def begin_treason(self) -> None:
-        """Have the traitor begin.
+        """Signal the Byzantine agent to start misbehaving.
 
         Raises:
-            ProcessLookupError: there is none, or it is down.
+            ProcessLookupError: There is no Byzantine agent, or it is down.
         """
         pid = next((it.pid for it in self.supervisor.states if it.name == "traitor"), 0)
         if not pid:
@@ -124,19 +128,19 @@ class World:
         os.kill(pid, signal.SIGUSR1)
 
     async def end_traitor(self) -> None:
-        """End the traitor's process: another key has taken its place."""
+        """Stop the Byzantine agent's process after an agent with a new key has replaced it."""
         await self.supervisor.retire("traitor")
 
     async def fleet_ended(self) -> int:
-        """Wait until the orchestrator ends, which it should not; its exit code."""
+        """Wait until the orchestrator exits, which is unexpected, and return its exit code."""
         assert self.fleet is not None
         return await self.fleet.wait()
 
     async def start(self) -> None:
-        """Start fleet and swarm side by side, and wait until the fleet has said where it is.
+        """Start the fleet and the swarm in parallel, and wait until the fleet publishes its endpoints.
 
         Raises:
-            BrokenWorld: the fleet ended, or took too long.
+            BrokenWorld: The fleet exited or did not start in time.
         """
         with (self.paths.root / "fleet.err").open("ab") as output:
             self.fleet = await asyncio.create_subprocess_exec(
@@ -174,7 +178,7 @@ class World:
                 raise BrokenWorld(f"the fleet took over {START_S:.0f} s: {_last_line(self.paths)}")
 
     async def stop(self) -> None:
-        """End the swarm, then the fleet; returns when no process is left."""
+        """Stop the swarm, then the fleet. Return when all processes have exited."""
         await self.supervisor.stop()
         if self.fleet is not None and self.fleet.stdin is not None:
             self.fleet.stdin.close()
@@ -192,9 +196,10 @@ async def running(
     traitor: Traitor | None = None,
     size: int = SIZE,
 ) -> AsyncGenerator[World]:
-    """A world that lives as long as the context, and its folder too.
+    """Run a fleet and its swarm inside the context, then delete the data directory.
 
-    A ``traitor`` is one of the swarm's ``size`` agents, honest until ``World.begin_treason``.
+    ``traitor`` is one of the swarm's ``size`` agents. It behaves honestly until
+    ``World.begin_treason`` is called.
     """
     try:
         with logging_to(paths.root / "launcher.err", "launcher"):

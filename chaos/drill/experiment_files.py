@@ -1,7 +1,7 @@
-"""Experiments as files in Chaos Toolkit's format, which its own command checks and runs too.
+"""Reads experiment files in Chaos Toolkit's format. Chaos Toolkit can validate and run them too.
 
-What that format has no place for stands in an extension block of ours: what a seed draws, the truth
-about the fault, and what the machine must have.
+An extension block holds what that format cannot express: the randomised parameters, the ground
+truth about the fault, and the machine requirements.
 """
 
 import math
@@ -22,66 +22,69 @@ from engine.vocabulary import FaultKind
 FOLDER = Path(__file__).resolve().parents[2] / "assets" / "experiments"
 EXTENSION = "incident-commander"
 PUT_IN = "put_in"
-"""The function of ``chaos.drill.toolkit`` that takes the fault as its argument."""
+"""Name of the function in ``chaos.drill.toolkit`` that takes the fault as its argument."""
 ONSET_MS = (3_000, 8_000)
 MAX_FILE_BYTES = 32 << 10
-"""Ours have two kilobytes."""
+"""Maximum size of an experiment file. The bundled ones are about 2 KB."""
 MAX_DEPTH = 32
 MAX_PARTS = 50_000
-"""Values, with each as often as aliases name it."""
+"""Maximum number of YAML values in a file, with aliases expanded."""
 _WORD = re.compile(r"\$\{(\w+)\}")
 
 Value = str | int | float | bool
 
 
 class Truth(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a right answer to one fault is; ``${name}`` stands for what was drawn."""
+    """The correct diagnosis and fix for one fault. ``${name}`` is a randomised parameter."""
 
     service: str
     kind: FaultKind
     repairs: tuple[str, ...]
-    """Actions of which any one mends it, by their names on the wire; empty when nothing permitted does."""
+    """Wire names of the actions that each fix the fault. Empty if no permitted action does."""
 
 
 class Extension(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What Chaos Toolkit's format lacks."""
+    """The extension block of an experiment file: the settings that Chaos Toolkit's format lacks."""
 
     name: str
     undo: str
-    """How it is taken out again, for people."""
+    """Human-readable description of how the fault is reverted."""
     onset_ms: tuple[int, int] = ONSET_MS
-    """From when to when after the start of a drill it may come."""
+    """Earliest and latest injection time, measured from the start of the drill."""
     cases: tuple[dict[str, Value], ...] = ()
-    """One of these is drawn."""
+    """Parameter sets, of which the seed selects one."""
     between: dict[str, tuple[int, int]] = {}
-    """Whole numbers, each drawn from its range."""
+    """Integer parameters, each drawn at random from its range."""
     truth: tuple[Truth, ...] = ()
-    """One for each thing that is broken; none where whoever acts is wrong."""
+    """One entry for each failure. Empty if the correct response is to take no action."""
     against_swarm: str = ""
-    """What is done to the swarm at the same time, as ``drill --against-swarm`` names it."""
+    """The agent fault to inject at the same time, as a value of ``drill --against-swarm``."""
     foreseeable: bool = False
-    """Whether it shows before it hurts, so that it can be mended with no impact at all."""
+    """Whether the fault is detectable before it affects users, so that impact can be avoided."""
     needs: tuple[str, ...] = ()
-    """What the machine must have: names in ``chaos.drill.machine``."""
+    """Machine requirements, by their names in ``chaos.drill.machine``."""
     weight: float = 1.0
-    """How much it counts in the resilience score."""
+    """The experiment's weight in the resilience score."""
 
 
 class ExperimentFile(msgspec.Struct, frozen=True):
-    """What we read of one file."""
+    """The parsed content of one experiment file."""
 
     name: str
     title: str
     configuration: dict[str, Value]
     fault: dict[str, Any] | None
-    """Before what was drawn is put into it; None where nothing is to be broken."""
+    """The fault, with its placeholders not yet filled in.
+
+    None if the experiment injects no fault.
+    """
     extension: Extension
 
     def fault_with(self, drawn: Mapping[str, Value]) -> Fault | None:
-        """The fault that this draw puts in.
+        """Return the fault with the ``drawn`` parameters filled in.
 
         Raises:
-            Malformed: there is no such fault.
+            Malformed: The result is not a valid fault.
         """
         if self.fault is None:
             return None
@@ -93,7 +96,10 @@ class ExperimentFile(msgspec.Struct, frozen=True):
 
 
 def filled(template: Any, words: Mapping[str, Value]) -> Any:  # noqa: ANN401 -- any value of a YAML file
-    """``template`` with each ``${name}`` replaced, as Chaos Toolkit does it: a lone one keeps its type."""
+    """Return ``template`` with each ``${name}`` replaced by its value in ``words``.
+
+    As in Chaos Toolkit, a string that is only a placeholder takes the type of the value.
+    """
     match template:
         case str():
             alone = _WORD.fullmatch(template)
@@ -109,12 +115,12 @@ def filled(template: Any, words: Mapping[str, Value]) -> Any:  # noqa: ANN401 --
 
 
 def parse(text: bytes, name: str) -> ExperimentFile:
-    """The experiment ``name`` in the file ``text`` (pure).
+    """Parse the file content ``text`` as the experiment ``name``. No I/O.
 
     Raises:
-        Malformed: it is none; says where.
+        Malformed: The content is not a valid experiment. The message gives the location.
     """
-    import yaml  # Whoever drills nothing does not load it.
+    import yaml  # Imported here so that only drills load it.
 
     if len(text) > MAX_FILE_BYTES:
         raise Malformed(f"experiment {name}: over {MAX_FILE_BYTES} bytes")
@@ -139,10 +145,10 @@ def parse(text: bytes, name: str) -> ExperimentFile:
 
 
 def _content(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
-    """What the YAML in ``text`` says.
+    """Parse ``text`` as YAML, with limits on nesting and alias expansion.
 
     Raises:
-        YAMLError, ValueError, RecursionError: it is none, or means far more than it says.
+        YAMLError, ValueError, RecursionError: The YAML is invalid or exceeds a limit.
     """
     import yaml
 
@@ -150,7 +156,7 @@ def _content(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
     depth = 0
     for it in yaml.parse(text, Loader=safe):
         depth += isinstance(it, yaml.CollectionStartEvent) - isinstance(it, yaml.CollectionEndEvent)
-        if depth > MAX_DEPTH:  # libyaml's own reader of values would end the process.
+        if depth > MAX_DEPTH:  # Deeper nesting could crash the process inside libyaml.
             raise ValueError(f"it is nested deeper than {MAX_DEPTH}")
     loader = safe(text)
     try:
@@ -165,9 +171,9 @@ def _content(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
 
 
 def _parts_of(node: Any, known: dict[int, float]) -> float:  # noqa: ANN401 -- as PyYAML has it
-    """How many values a node stands for: an alias is all of what it names, again."""
+    """Return the number of values in a YAML node, with every alias expanded."""
     if id(node) not in known:
-        known[id(node)] = math.inf  # For whatever contains itself.
+        known[id(node)] = math.inf  # A node that contains itself counts as infinite.
         parts = [] if isinstance(node.value, str) else node.value
         flat = chain.from_iterable(it if isinstance(it, tuple) else (it,) for it in parts)
         known[id(node)] = 1 + sum(_parts_of(it, known) for it in flat)
@@ -175,10 +181,10 @@ def _parts_of(node: Any, known: dict[int, float]) -> float:  # noqa: ANN401 -- a
 
 
 def read_one(path: Path) -> ExperimentFile:
-    """The experiment in one file, named like it.
+    """Read one experiment file. The file name without its suffix is the experiment's name.
 
     Raises:
-        Malformed: it is none, or cannot be read.
+        Malformed: The file is unreadable or is not a valid experiment.
     """
     try:
         return parse(bytes_in(path, MAX_FILE_BYTES, "no experiment is"), path.stem)
@@ -187,10 +193,10 @@ def read_one(path: Path) -> ExperimentFile:
 
 
 def read_all(folder: Path = FOLDER) -> dict[str, ExperimentFile]:
-    """All experiments in ``folder``, by name.
+    """Read all experiments in the directory ``folder``, keyed by name.
 
     Raises:
-        Malformed: a file is none, or cannot be read.
+        Malformed: A file is unreadable or is not a valid experiment.
     """
     return {path.stem: read_one(path) for path in sorted(folder.glob("*.yaml"))}
 
@@ -209,7 +215,7 @@ class _Activity(msgspec.Struct, frozen=True):
 
 
 class _Written(msgspec.Struct, frozen=True):
-    """A file in Chaos Toolkit's words; what only its own command reads is left out."""
+    """An experiment file in Chaos Toolkit's schema, without the fields that only that tool reads."""
 
     title: str
     method: tuple[_Activity, ...]

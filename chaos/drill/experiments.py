@@ -1,6 +1,6 @@
-"""The experiments: what is broken, drawn from a seed, and what a right answer would be.
+"""The experiment catalogue, and the fault and expected response that a seed selects.
 
-Each is a file in ``assets/experiments``; see ``chaos.drill.experiment_files``.
+Each experiment is a file in ``assets/experiments``. See ``chaos.drill.experiment_files``.
 """
 
 import functools
@@ -19,67 +19,67 @@ from engine.vocabulary import ServiceName
 
 
 class UnknownExperiment(ValueError):
-    """There is no experiment of that name."""
+    """No experiment has the requested name."""
 
 
 class Experiment(msgspec.Struct, frozen=True):
-    """One line of the catalogue."""
+    """One entry in the experiment catalogue."""
 
     name: str
     summary: str
     lacks: str = ""
-    """What of its needs this machine does not have; empty where it works."""
+    """The requirements that this machine does not meet. Empty if the experiment is supported."""
     apart: bool = False
-    """Whether it takes a swarm of its own, because it harms that too."""
+    """Whether the experiment needs a dedicated swarm because it also injects an agent fault."""
     needs: str = ""
-    """What the machine must have beyond what the fleet itself needs; empty for nothing."""
+    """Machine requirements beyond those of the fleet itself. Empty if there are none."""
 
 
 ALIASES = MappingProxyType({"demo": ("kill-payments", 1)})
-"""Names that stand for an experiment with a seed."""
+"""Short names for a pair of experiment and seed."""
 
 
 class ExperimentPlan(msgspec.Struct, frozen=True):
-    """One run of an experiment: all that chance decides, decided."""
+    """One run of an experiment, with all random choices resolved."""
 
     name: str
     seed: int
     fault: Fault | None
-    """None when nothing is to be broken."""
+    """The fault to inject. None if the experiment injects no fault."""
     onset_ms: int
-    """How long after the start of the drill it is put in."""
+    """Delay between the start of the drill and the injection."""
     expectation: Expectation | None
-    """The truth, kept by the drill; no process of fleet or swarm learns it."""
+    """The ground truth. Only the drill has it; the fleet and the swarm never receive it."""
     foreseeable: bool = False
-    """Whether it shows before it hurts, so that it can be mended with no impact at all."""
+    """Whether the fault is detectable before it affects users, so that impact can be avoided."""
     also: tuple[Expectation, ...] = ()
-    """What else is broken, where that is more than one thing."""
+    """Ground truth for the other failures, if the experiment causes more than one."""
     against_swarm: str | None = None
-    """What is done to the swarm at the same time, as ``drill --against-swarm`` names it."""
+    """The agent fault to inject at the same time, as a value of ``drill --against-swarm``."""
 
     @property
     def hopeless(self) -> bool:
-        """Whether nothing that is permitted mends it."""
+        """Whether no permitted action can fix the fault."""
         return self.expectation is not None and not self.expectation.repair
 
     @property
     def target(self) -> ServiceName | None:
-        """The service that is broken."""
+        """The service that the fault breaks."""
         return self.expectation.service if self.expectation else None
 
 
 @functools.cache
 def files() -> Mapping[str, ExperimentFile]:
-    """All experiments that there are, read once.
+    """Return all bundled experiments by name. The files are read only once.
 
     Raises:
-        Malformed: a file of them is none.
+        Malformed: A file is not a valid experiment.
     """
     return MappingProxyType(read_all())
 
 
 def catalogue() -> tuple[Experiment, ...]:
-    """Every experiment with what this machine lacks for it."""
+    """Return all experiments, each with the requirements that this machine does not meet."""
     return tuple(
         Experiment(
             name,
@@ -93,11 +93,11 @@ def catalogue() -> tuple[Experiment, ...]:
 
 
 def find(name: str) -> ExperimentFile:
-    """The experiment of that name, or in the file of that name.
+    """Return the experiment for ``name``, which is a bundled experiment or a YAML file path.
 
     Raises:
-        UnknownExperiment: no such name; lists those there are.
-        Malformed: the file is none of an experiment.
+        UnknownExperiment: The name is unknown. The message lists the valid names.
+        Malformed: The file is not a valid experiment.
     """
     if name.endswith((".yaml", ".yml")):
         return read_one(Path(name))
@@ -109,16 +109,16 @@ def find(name: str) -> ExperimentFile:
 
 
 def draw(name: str, seed: int) -> ExperimentPlan:
-    """The run of experiment ``name``, or of the file of that name, that ``seed`` determines.
+    """Return the plan that ``seed`` selects for ``name``, an experiment name or a YAML file path.
 
     Raises:
-        UnknownExperiment: no such name; lists those there are.
-        Malformed: the file is none of an experiment.
+        UnknownExperiment: The name is unknown. The message lists the valid names.
+        Malformed: The file is not a valid experiment.
     """
     name, seed = ALIASES.get(name, (name, seed))
     file = find(name)
     name, extension = file.name, file.extension
-    # The order in which chance is asked is kept: a released seed goes on giving the same run.
+    # Do not reorder the random draws: a released seed must keep producing the same run.
     chance = random.Random(f"{name}:{seed}")
     onset_ms = chance.randint(*extension.onset_ms)
     drawn: dict[str, Value] = {**file.configuration}
@@ -139,7 +139,7 @@ def draw(name: str, seed: int) -> ExperimentPlan:
 
 
 def expectation(truth: Truth, drawn: Mapping[str, Value]) -> Expectation:
-    """``truth`` with what was ``drawn`` put in."""
+    """Return the expectation for ``truth``, with the ``drawn`` parameters filled in."""
     repair, *instead = (str(filled(it, drawn)) for it in truth.repairs or ("",))
     service = ServiceName(str(filled(truth.service, drawn)))
     return Expectation(service, truth.kind, repair, tuple(instead))

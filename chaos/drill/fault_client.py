@@ -1,4 +1,4 @@
-"""A drill runner's other end: starts the process, hears its events, puts questions to it."""
+"""Client for the fault runner: starts the process, reads its events and sends it queries."""
 
 import asyncio
 from collections.abc import Callable
@@ -19,23 +19,23 @@ ANSWER_WITHIN_S = 60.0
 
 
 class RehearsalFailed(RuntimeError):
-    """The runner could not do its part; the message is its reason."""
+    """The fault runner failed. The message gives the runner's reason."""
 
 
 class Rehearsal:
-    """One drill under way."""
+    """Connection to the fault runner process of one drill."""
 
     def __init__(self, process: asyncio.subprocess.Process, onset_ms: int) -> None:
-        """Talk to the runner ``process``, which puts its fault in after ``onset_ms``."""
+        """Wrap the runner ``process``, which injects its fault after ``onset_ms``."""
         self._process = process
         self._onset_s = onset_ms / 1_000
 
     @classmethod
     async def start(cls, paths: RunPaths, fault: Fault | None, onset_ms: int) -> "Rehearsal":
-        """Start a runner that puts ``fault`` in after ``onset_ms``; it is ready when this returns.
+        """Start a runner that injects ``fault`` after ``onset_ms``, and wait until it is ready.
 
         Raises:
-            RehearsalFailed: it did not start.
+            RehearsalFailed: The runner did not start.
         """
         command = python("chaos.drill.fault_process", "--run-dir", str(paths.root))
         process = await asyncio.create_subprocess_exec(
@@ -60,10 +60,10 @@ class Rehearsal:
         return self._process.pid
 
     async def injected(self, injecting: Callable[[int], None] | None = None) -> tuple[int, Effect]:
-        """Wait until the fault is in: when it was put in (CLOCK_MONOTONIC), and its effect.
+        """Wait until the fault is injected. Return the injection time (CLOCK_MONOTONIC) and effect.
 
         Raises:
-            RehearsalFailed: it could not be put in.
+            RehearsalFailed: The injection failed.
         """
         began = await self._wait_for(EventKind.INJECTING, self._onset_s + ANSWER_WITHIN_S)
         if injecting is not None:
@@ -74,19 +74,19 @@ class Rehearsal:
         return began.monotonic_ns, event.effect
 
     async def present(self) -> Effect | None:
-        """Whether the fault is still there now; None where nothing was to be broken.
+        """Return the fault's current effect, or None if no fault was injected.
 
         Raises:
-            RehearsalFailed: it cannot be said.
+            RehearsalFailed: The runner could not determine the effect.
         """
         await self._send(msgspec.json.encode(Ask.PRESENT))
         return (await self._wait_for(EventKind.PRESENT)).effect
 
     async def over(self) -> Effect | None:
-        """End the drill: whatever is still in is taken out when this returns.
+        """End the drill, and wait until any active fault is reverted.
 
         Raises:
-            RehearsalFailed: it could not be taken out.
+            RehearsalFailed: The fault could not be reverted.
         """
         await self._send(msgspec.json.encode(Ask.OVER))
         effect = (await self._wait_for(EventKind.UNDONE)).effect
@@ -94,7 +94,7 @@ class Rehearsal:
         return effect
 
     async def abandon(self) -> None:
-        """Close the runner's standard input, which ends the drill too, and wait for its end."""
+        """Close the runner's stdin, which also ends the drill, and wait for the runner to exit."""
         if self._process.stdin is not None:
             self._process.stdin.close()
         await self._process.wait()
@@ -108,7 +108,8 @@ class Rehearsal:
             raise RehearsalFailed("the drill runner is gone") from None
 
     async def _wait_for(self, wanted: EventKind, within_s: float = ANSWER_WITHIN_S) -> Event:
-        # Faults are undone in cancelled tasks too, where the ``asyncio.timeout`` of Debian 12's Python cancels instead.
+        # Faults are also reverted in cancelled tasks. There, ``asyncio.timeout`` on Debian 12's
+        # Python raises a cancellation instead of a timeout.
         return await asyncio.wait_for(self._next(wanted), within_s)
 
     async def _next(self, wanted: EventKind) -> Event:

@@ -1,8 +1,8 @@
-"""The drill runner, as a process: puts one fault in, proves that it took effect, takes it out.
+"""The fault runner process: injects one fault, verifies its effect and reverts it.
 
-``python -m chaos.drill.fault_process --run-dir DIR``. What to break comes as one line on standard input, so
-that no argument, environment, path or log names it. Events go to standard output, questions come
-in by standard input; when that closes, whatever is in is taken out.
+Run it with ``python -m chaos.drill.fault_process --run-dir DIR``. The fault arrives as one line on
+stdin, so that no argument, environment variable, path or log reveals it. Events go to stdout and
+further commands arrive on stdin. When stdin closes, any active fault is reverted.
 """
 
 import argparse
@@ -33,57 +33,57 @@ from engine.process.fork_server import CODE, python
 
 
 class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The first line: what to do, and when."""
+    """The first line on the runner's stdin: which fault to inject, and when."""
 
     fault: Fault | None
     onset_ms: int
-    """Counted from when the runner says that it is ready."""
+    """Delay before the injection, measured from the runner's ``READY`` event."""
 
 
 class Ask(StrEnum):
-    """What may be asked afterwards, one word in a line of JSON each: ``"present"``."""
+    """Commands that may follow the request, each as a JSON string on its own line: ``"present"``."""
 
     PRESENT = "present"
     OVER = "over"
 
 
 class EventKind(StrEnum):
-    """What the runner reports."""
+    """The kinds of event that the fault runner reports."""
 
     READY = "ready"
-    """The watchdog watches; the onset counts from here."""
+    """The watchdog is running. The injection delay starts now."""
     INJECTING = "injecting"
     INJECTED = "injected"
-    """``effect`` says whether it took effect, measured by the fault's own probe."""
+    """The fault was injected. ``effect`` shows whether the fault's own probe detected it."""
     PRESENT = "present"
-    """The answer to the question; ``effect.present``."""
+    """Reply to the ``present`` command. The answer is in ``effect.present``."""
     UNDONE = "undone"
-    """The last event of a good run."""
+    """The fault was reverted. This is the last event of a successful run."""
     FAILED = "failed"
 
 
 class Event(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One line of standard output."""
+    """An event that the fault runner writes as one line to stdout."""
 
     event: EventKind
     monotonic_ns: int
     effect: Effect | None = None
-    """None where nothing was to be broken."""
+    """The fault's measured effect. None if no fault was injected."""
     reason: str = ""
 
 
 def _emit(kind: EventKind, effect: Effect | None = None, reason: str = "") -> None:
     line = msgspec.json.encode(Event(kind, time.monotonic_ns(), effect, reason)) + b"\n"
     with contextlib.suppress(OSError):
-        # Whoever listened may be gone: that ends the drill through standard input.
+        # The reader may have exited. Then stdin closes, which ends the drill.
         os.write(sys.stdout.fileno(), line)
 
 
 class Runner:
-    """One drill from its first line to its end."""
+    """Runs the life cycle of one fault, from the request to the revert."""
 
     def __init__(self, door: FaultSocketClient, order: Order) -> None:
-        """Do what ``order`` says, through ``door``."""
+        """Prepare to execute ``order`` through the fault socket client ``door``."""
         self._faults = door
         self._order = order
         self._id = secrets.token_hex(8)
@@ -91,10 +91,10 @@ class Runner:
         self.asked: asyncio.Queue[Ask] = asyncio.Queue(maxsize=64)
 
     async def run(self) -> None:
-        """Wait for the onset, inject, answer, and take it out when it is over.
+        """Inject the fault after its delay, answer commands, and revert it when the drill ends.
 
         Raises:
-            OSError: the orchestrator cannot be reached, or refuses.
+            OSError: The orchestrator is unreachable or rejects the request.
         """
         _emit(EventKind.READY)
         over = await self._until_onset()
@@ -114,7 +114,7 @@ class Runner:
         _emit(EventKind.UNDONE, await self._effect())
 
     async def _until_onset(self) -> bool:
-        """Wait for the onset; whether the drill was over before it."""
+        """Wait until the injection is due. Return whether the drill ended before then."""
         try:
             async with asyncio.timeout(self._order.onset_ms / 1000):
                 while await self.asked.get() is not Ask.OVER:
@@ -130,10 +130,10 @@ class Runner:
 
 
 def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
-    """A watchdog that undoes what is in when we die; it watches when this returns.
+    """Start a watchdog that reverts active faults if this process dies, and wait until it is ready.
 
     Raises:
-        OSError: it did not start.
+        OSError: The watchdog did not start.
     """
     watchdog = subprocess.Popen(
         python("chaos.drill.watchdog", "--run-dir", str(run_dir)),
@@ -150,7 +150,7 @@ def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
 
 
 async def _listen(runner: Runner) -> None:
-    """Put questions to the runner as they come; the end of standard input is ``over``."""
+    """Forward commands from stdin to the runner. End of input counts as the ``over`` command."""
     reader = asyncio.StreamReader(limit=MAX_BYTES)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
@@ -166,7 +166,7 @@ async def drill(run_dir: Path, order: Order) -> None:
     """Run one drill under a watchdog.
 
     Raises:
-        OSError: the watchdog or the orchestrator could not do its part.
+        OSError: The watchdog or the orchestrator failed.
     """
     watchdog = start_watchdog(run_dir)
     runner = Runner(FaultSocketClient(RunPaths(run_dir)), order)
@@ -179,12 +179,12 @@ async def drill(run_dir: Path, order: Order) -> None:
         watchdog.stdin.write(FINISHED)
     finally:
         listening.cancel()
-        # Without the word "finished" before it, this makes the watchdog undo.
+        # If "finished" was not sent first, closing the pipe makes the watchdog revert the fault.
         watchdog.communicate()
 
 
 def main() -> None:
-    """Run one drill; the first line of standard input says which."""
+    """Inject and revert one fault, which is read from the first line of stdin."""
     parser = argparse.ArgumentParser(
         prog="python -m chaos.drill.fault_process", description=main.__doc__
     )

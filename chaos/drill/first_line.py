@@ -1,4 +1,4 @@
-"""The first line of standard input, where a request comes in that no argument may name."""
+"""Reads the first line of stdin, for requests that must not appear on the command line."""
 
 import os
 import sys
@@ -7,9 +7,9 @@ MAX_BYTES = 16 * 1024
 
 
 def read_first_line() -> bytes:
-    """The line with its end, or what came before the end of input.
+    """Return the first line of stdin with its newline, or the data before the end of input.
 
-    Unbuffered: what follows the first line is for the event loop to read.
+    The read is unbuffered, so that the event loop can read the following lines.
     """
     line = b""
     while not line.endswith(b"\n") and len(line) < MAX_BYTES:

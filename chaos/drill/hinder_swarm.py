@@ -1,6 +1,6 @@
-"""Agents that live and are kept from their work: parted from each other, without a processor or without memory.
+"""Disrupts running agents with a network partition, CPU starvation or memory starvation.
 
-Other than a kill this has an end: after a while all are let go, and have to catch up.
+Unlike a kill, a disruption is temporary. When it ends, the agents have to catch up.
 """
 
 import asyncio
@@ -27,14 +27,14 @@ HINDRANCES = (CUT_OFF_PRIMARY, SPLIT, STARVE_PRIMARY, NO_MEMORY_PRIMARY)
 HELD_S = 12.0
 TURN_S = 1.0
 SHARE = 0.05
-"""What a starving agent gets of its time."""
+"""Fraction of the time in which a CPU-starved agent may run."""
 LEAST_MEMORY = 1 << 20
-"""Bytes, fewer than any process has: each new page that it asks for is refused."""
+"""An address-space limit below any process's size, so that every new allocation fails."""
 POLL_S = 0.05
 
 
 def parted(configuration: str, groups: Iterable[Collection[str]]) -> str:
-    """The bus's configuration, with which nobody in ``groups`` hears an agent of another one (pure)."""
+    """Return a bus configuration that blocks messages between the agent ``groups``. No I/O."""
     settings = json.loads(configuration)
     agents = {agent for group in groups for agent in group}
     for user in settings["authorization"]["users"]:
@@ -47,7 +47,7 @@ def parted(configuration: str, groups: Iterable[Collection[str]]) -> str:
 
 
 def groups_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[list[str], ...]:
-    """Who is parted from whom: the primary from all, or two parts of which none is a quorum."""
+    """Return the two sides of a partition: the primary and the rest, or two sides without a quorum."""
     others = [agent for agent in agents if agent != primary]
     count = 0 if kind == CUT_OFF_PRIMARY else len(agents) // 2 - 1
     with_primary = [primary, *random.Random(seed).sample(others, max(0, count))]
@@ -55,22 +55,22 @@ def groups_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tupl
 
 
 class Hindering:
-    """One hindrance, and how the agents get over it."""
+    """Applies one disruption to agents and tracks their recovery."""
 
     def __init__(self, paths: RunPaths, screen: Screen) -> None:
-        """Look through ``screen``, which somebody else keeps up to date."""
+        """Read the swarm's state from ``screen``, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
         self._groups: tuple[list[str], ...] = ()
         self._kind = ""
         self._victim = 0
-        """The process that is kept from its work by itself."""
+        """ID of the process that is starved of CPU or memory."""
 
     def strike(self, kind: str, seed: int) -> Harmed:
-        """Choose whom it concerns; ``follow`` does it.
+        """Select the agents to disrupt. ``follow`` applies the disruption.
 
         Raises:
-            NobodyToHarm: the swarm is not to be seen, or the primary is down.
+            NobodyToHarm: The swarm's state is unavailable, or the primary is down.
         """
         swarm, agents = self._screen.state.swarm, self._screen.state.agents
         if swarm is None or swarm.primary not in agents:
@@ -86,7 +86,7 @@ class Hindering:
         return Harmed({name: agents[name].restarts for name in victims}, at_ns, swarm.view)
 
     async def follow(self, harmed: Harmed) -> None:
-        """Hinder them for a while, let them go, and note when all were back."""
+        """Apply the disruption for ``HELD_S``, lift it, and record when all agents have recovered."""
         if self._kind == STARVE_PRIMARY:
             await _starve(self._victim)
         elif self._kind == NO_MEMORY_PRIMARY:
@@ -108,7 +108,7 @@ class Hindering:
             await asyncio.sleep(POLL_S)
 
     async def _part(self) -> None:
-        """Restart the bus with a configuration that parts them, and then with its own again."""
+        """Restart the bus with a partitioning configuration, and later with the original one."""
         path = self._paths.bus / "nats.conf"
         whole = path.read_text()
         try:
@@ -119,7 +119,7 @@ class Hindering:
 
     def _restart_bus(self, path: Path, configuration: str) -> None:
         replace_file(path, configuration, mode=PRIVATE)
-        # Its supervisor starts it again within a moment, and everybody connects anew.
+        # The supervisor restarts the bus almost at once, and all clients reconnect.
         with suppress(ProcessLookupError, NobodyToHarm):
             os.kill(self._pid("nats"), signal.SIGKILL)
 
@@ -131,7 +131,7 @@ class Hindering:
 
 
 async def _starve(pid: int) -> None:
-    """Give a process a small share of its time."""
+    """Limit a process to a small share of CPU time by stopping and resuming it."""
     try:
         for _ in range(int(HELD_S / TURN_S)):
             os.kill(pid, signal.SIGSTOP)
@@ -139,14 +139,14 @@ async def _starve(pid: int) -> None:
             os.kill(pid, signal.SIGCONT)
             await asyncio.sleep(TURN_S * SHARE)
     except ProcessLookupError:
-        return  # Somebody has replaced it: it is mended.
+        return  # The process was replaced, which ends the fault.
     finally:
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGCONT)
 
 
 async def keep_from_memory(pid: int, for_s: float) -> None:
-    """Have the kernel refuse a process all memory that it does not have yet."""
+    """Make the kernel reject all new memory allocations of a process for ``for_s`` seconds."""
     with suppress(ProcessLookupError):
         before = resource.prlimit(pid, resource.RLIMIT_AS, (LEAST_MEMORY, resource.RLIM_INFINITY))
         try:

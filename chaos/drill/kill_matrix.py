@@ -1,8 +1,9 @@
-"""The kill matrix: ends each process at each numbered moment of an incident, and checks what holds.
+"""The kill matrix: kills each process in each phase of an incident and checks the invariants.
 
-In every cell payments is killed and the swarm mends it, while one process of swarm, fleet or drill
-is ended by SIGKILL. Whatever is ended: nothing may stay broken, no action may be done twice, no
-acknowledged order may be lost; and when the drill runner dies, its fault is gone within 2 s.
+In every cell, the payments service is killed and the swarm fixes it, while one process of the
+swarm, fleet or drill receives SIGKILL. In all cells, everything must recover, no action may run
+twice and no acknowledged order may be lost. If the fault runner dies, its fault must be reverted
+within 2 s.
 """
 
 import asyncio
@@ -51,11 +52,11 @@ from engine.cluster.policy import DRILL_RULES, Limits, Rules
 from engine.process.supervisor import read_states
 
 MOMENT_S = 45.0
-"""A moment that has not come by then does not come."""
+"""Maximum wait for the incident to reach a phase."""
 CALM_S = 90.0
 RUNNER_S = 2.0
 CALM_ONSET_MS = 2_000
-"""A process that is struck in the calm has this long before the fault follows."""
+"""Delay between killing a process in the steady state and injecting the fault."""
 GREEN_SECONDS = 3
 SETTLE_S = 30.0
 FINE_POLL_S = 0.005
@@ -64,25 +65,25 @@ POLL_S = 0.1
 RULES: Rules = msgspec.structs.replace(
     DRILL_RULES, limits=Limits(attempts=6, actions_per_ten_minutes=1_000)
 )
-"""A matrix has an incident every quarter of a minute; its policy file says so."""
+"""Automation rules with raised limits, because the matrix causes an incident about every 15 s."""
 
 
 class CellFailed(RuntimeError):
-    """A cell in which something did not hold; the message says what."""
+    """An invariant was violated in a cell of the kill matrix. The message says which one."""
 
 
 def victims_of(manifest: Path) -> list[str]:
-    """Everybody who is ended in turn."""
+    """Return the names of all processes that the matrix kills in turn."""
     agents = [str(agent) for agent, _ in swarm_of(5)]
     services = [str(service.name) for service in read_manifest(manifest).service]
     return ["engine", "actuator", "nats", *agents, *services, RUNNER]
 
 
 class Arena:
-    """A running world in which one cell after the other is played."""
+    """Runs the cells of the kill matrix one at a time in a running environment."""
 
     def __init__(self, running: World) -> None:
-        """Play in ``running``."""
+        """Attach to the environment ``running``."""
         self._world = running
         self._paths = running.paths
         self._faults = FaultSocketClient(running.paths)
@@ -92,20 +93,21 @@ class Arena:
         self._following = asyncio.create_task(self._screen.run())
 
     async def close(self) -> None:
-        """Stop following the screen."""
+        """Stop following the engine's state stream."""
         self._following.cancel()
         with suppress(asyncio.CancelledError):
             await self._following
 
     async def play(self, cell: Cell) -> CellRecord:
-        """Play one cell; the record says what failed, if anything did."""
+        """Run one cell and return its result, including any failure."""
         intents = len(self._intents())
         try:
             await self.calm()
         except CellFailed as error:
             return await self._record(cell, False, None, None, intents, f"at first {error}")
         plan = draw("kill-payments", 1)
-        # Struck in the calm, the fault follows; in all other cells the fault comes first.
+        # In the steady-state phase the kill precedes the fault. In all other phases it follows the
+        # fault.
         onset_ms = CALM_ONSET_MS if cell.moment is Moment.CALM else 0
         rehearsal = await Rehearsal.start(self._paths, plan.fault, onset_ms)
         second = f"matrix-{time.monotonic_ns():x}"
@@ -127,7 +129,7 @@ class Arena:
             await self._end(cell, rehearsal, second)
         return await self._record(cell, killed, calm_s, fault_gone_s, intents, failure)
 
-    # --- waiting for the moment -------------------------------------------------------------------
+    # --- waiting for the phase --------------------------------------------------------------------
 
     async def _until(self, moment: Moment, rehearsal: Rehearsal) -> None:
         if moment is Moment.CALM:
@@ -160,10 +162,10 @@ class Arena:
                 await asyncio.sleep(FINE_POLL_S)
         raise CellFailed(f"the moment {moment.name.lower()} did not come")
 
-    # --- striking -----------------------------------------------------------------------------------
+    # --- killing ----------------------------------------------------------------------------------
 
     async def _strike(self, victim: str, rehearsal: Rehearsal, second: str) -> bool:
-        """End the victim by SIGKILL; False when it was down already."""
+        """Send SIGKILL to ``victim``. Return False if it was already down."""
         if victim in self._services:
             status = (await self._faults.say(AskState())).status
             alive = status is not None and any(
@@ -186,7 +188,10 @@ class Arena:
         return True
 
     async def _fault_gone(self, since_s: float) -> float:
-        """Wait until payments answers again after the runner's death: its watchdog's work."""
+        """Wait until the watchdog has restored payments after the runner died.
+
+        Return the seconds taken.
+        """
         port = read_wiring(wiring_path(self._paths.fleet)).services["payments"]
         while time.monotonic() - since_s <= RUNNER_S:
             with suppress(OSError):
@@ -195,13 +200,13 @@ class Arena:
             await asyncio.sleep(FINE_POLL_S)
         raise CellFailed(f"the runner's fault was still there {RUNNER_S:.0f} s after its death")
 
-    # --- back to calm -------------------------------------------------------------------------------
+    # --- returning to the steady state ------------------------------------------------------------
 
     async def calm(self) -> None:
-        """Wait until nothing is broken, no incident is open and everybody is there.
+        """Wait until the fleet is healthy, no incident is open and all processes are running.
 
         Raises:
-            CellFailed: that did not come; says what is missing.
+            CellFailed: The wait timed out. The message names the unmet condition.
         """
         deadline = time.monotonic() + CALM_S
         missing = ""
@@ -236,7 +241,7 @@ class Arena:
         return ""
 
     async def _end(self, cell: Cell, rehearsal: Rehearsal, second: str) -> None:
-        """Take out whatever is still in, as every drill does at its end."""
+        """Revert any faults that are still active, as every drill does when it ends."""
         with suppress(RehearsalFailed, TimeoutError, OSError):
             if cell.victim == RUNNER:
                 await rehearsal.abandon()
@@ -245,10 +250,10 @@ class Arena:
         with suppress(OSError):
             await self._faults.say(Undo(second))
 
-    # --- what holds ---------------------------------------------------------------------------------
+    # --- invariants -------------------------------------------------------------------------------
 
     def _intents(self) -> list[str]:
-        """The keys of all actions that the orchestrator has begun, in order."""
+        """Return the keys of all actions that the orchestrator has started, in order."""
         try:
             lines = (self._paths.fleet / "repairs.jsonl").read_bytes().splitlines()
         except OSError:
@@ -293,10 +298,16 @@ class Arena:
         return None
 
     async def settled(self) -> str:
-        """Let all customers settle; why what they were told differs from what is there, or empty."""
+        """Stop the traffic and wait for pending orders to settle.
+
+        Returns:
+            A description of unsettled orders or of a mismatch between acknowledged and stored
+            orders, or ``""``.
+        """
         await self._faults.say(Traffic(on=False))
         integrity: Integrity | None = None
-        # Customers ask again as gently as the shop is slow: what counts is that ever fewer are left.
+        # Customers retry more slowly when the shop is slow, so extend the deadline while the
+        # backlog shrinks.
         fewest, deadline = sys.maxsize, time.monotonic() + SETTLE_S
         while time.monotonic() < deadline:
             integrity = await self._integrity()
@@ -312,7 +323,7 @@ class Arena:
 
 
 def cell_line(record: CellRecord) -> str:
-    """One cell in one line."""
+    """Format the result of one cell as one line."""
     glyph, word = ("✓", "held") if not record.failure else ("✖", "FAILED")
     parts = [f"{glyph} {word:6} {record.number} {record.moment:9} × {record.victim}"]
     parts.append("killed" if record.killed else "was down already")
@@ -328,7 +339,7 @@ def cell_line(record: CellRecord) -> str:
 
 
 async def play_all(cells: list[Cell], tell: Callable[[str], None]) -> list[CellRecord]:
-    """Play ``cells`` in one world; a world in which one failed is replaced by a new one."""
+    """Run ``cells`` in one environment, and start a new environment after a cell fails."""
     records: list[CellRecord] = []
     waiting = list(cells)
     while waiting:
@@ -352,6 +363,6 @@ async def play_all(cells: list[Cell], tell: Callable[[str], None]) -> list[CellR
 
 
 def cells_for(seed: int, *, sampled: bool) -> list[Cell]:
-    """The cells of a whole matrix, or of a sample drawn by ``seed``."""
+    """Return all cells of the matrix or, with ``sampled``, a sample selected by ``seed``."""
     victims = victims_of(environment.manifest_path("shop"))
     return sample(victims, seed) if sampled else whole(victims)

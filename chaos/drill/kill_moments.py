@@ -1,4 +1,4 @@
-"""The numbered moments of an incident at which the kill matrix strikes, and who is struck (pure)."""
+"""The incident phases and the cells of the kill matrix. No I/O."""
 
 import random
 from collections.abc import Sequence
@@ -8,24 +8,24 @@ import msgspec
 
 
 class Moment(IntEnum):
-    """When a process is killed, in the order of an incident."""
+    """The phase of an incident in which a process is killed, in chronological order."""
 
     CALM = 1
-    """Before anything is broken."""
+    """Steady state, before the fault is injected."""
     BROKEN = 2
     """The fault has taken effect."""
     OPEN = 3
-    """f+1 agents see it."""
+    """f+1 agents have detected the failure, so the incident is open."""
     PROPOSED = 4
-    """A plan is before the council."""
+    """A plan has been proposed."""
     DECIDED = 5
-    """The council has accepted it."""
+    """The agents have accepted the plan."""
     CERTIFIED = 6
-    """A quorum has signed."""
+    """A quorum has signed the plan."""
     INTENDED = 7
-    """The actuator's intent is on disk and the effect is under way."""
+    """The actuator has written its intent to disk and the action is in progress."""
     ACTED = 8
-    """The effect is done and on disk; whether the log has it is open."""
+    """The action is complete and recorded on disk, but may not be in the ledger yet."""
 
 
 FOLLOWS = {
@@ -34,26 +34,26 @@ FOLLOWS = {
     Moment.DECIDED: "decided",
     Moment.CERTIFIED: "certificate",
 }
-"""Moments that are entries of the log, by the happening that shows them."""
+"""The phases that appear in the ledger, each with the state machine event that marks it."""
 
 RUNNER = "runner"
-"""The drill runner, which holds the fault."""
+"""Name of the fault runner process as a kill target."""
 
 
 class Cell(msgspec.Struct, frozen=True):
-    """One kill: who, and when."""
+    """One cell of the kill matrix: the process to kill and the phase in which to kill it."""
 
     victim: str
     moment: Moment
 
 
 def whole(victims: Sequence[str]) -> list[Cell]:
-    """Every victim at every moment."""
+    """Return a cell for every combination of victim and phase."""
     return [Cell(victim, moment) for victim in victims for moment in Moment]
 
 
 def sample(victims: Sequence[str], seed: int) -> list[Cell]:
-    """Every victim once and every moment at least once, drawn by ``seed``."""
+    """Return random cells that cover every victim once and every phase at least once."""
     chance = random.Random(f"kill-matrix:{seed}")
     order = chance.sample(victims, len(victims))
     moments: list[Moment] = []
@@ -63,18 +63,18 @@ def sample(victims: Sequence[str], seed: int) -> list[Cell]:
 
 
 class CellRecord(msgspec.Struct, frozen=True):
-    """What came of one kill."""
+    """The result of one cell of the kill matrix."""
 
     victim: str
     moment: str
     number: int
-    """Of the moment."""
+    """The number of the phase."""
     killed: bool
-    """Whether there was a process to kill at that moment, and it is gone."""
+    """Whether the process was running in that phase and was killed."""
     calm_s: float | None
-    """From the kill until nothing is broken and everybody is back."""
+    """Time from the kill until the fleet was healthy and all processes were running again."""
     fault_gone_s: float | None
-    """For the runner: from its death until its fault was gone."""
+    """Time from the fault runner's death until its fault was reverted. Only set for the runner."""
     actions: int
     repeated: int
     orders_lost: int
@@ -82,5 +82,5 @@ class CellRecord(msgspec.Struct, frozen=True):
 
 
 def repeated(intents: Sequence[str]) -> int:
-    """How many of the orchestrator's recorded intents are for a key that it had begun before."""
+    """Return how many of the orchestrator's recorded intents repeat an earlier action key."""
     return len(intents) - len(set(intents))

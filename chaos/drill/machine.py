@@ -1,4 +1,4 @@
-"""What an experiment may need of the machine, and whether it is here."""
+"""Machine requirements of experiments, and checks of whether this machine meets them."""
 
 import os
 import shutil
@@ -12,7 +12,7 @@ CAP_SYS_ADMIN = 1 << 21
 
 
 def _may_mount() -> bool:
-    """Whether the kernel lets this process mount; a container's root often may not."""
+    """Check whether this process may mount file systems. Root in a container often may not."""
     try:
         status = Path("/proc/self/status").read_text()
     except OSError:
@@ -31,9 +31,9 @@ NEEDS: Mapping[str, tuple[str, Callable[[], bool]]] = MappingProxyType(
         "mount": ("the right to mount a file system (CAP_SYS_ADMIN)", _may_mount),
     }
 )
-"""By name: what it is for people, and how to tell."""
+"""The description and the check function of each requirement, by name."""
 
 
 def missing(needs: Iterable[str]) -> str:
-    """What of ``needs`` this machine lacks, in words; empty when it has all."""
+    """Describe the requirements in ``needs`` that this machine does not meet, or return ``""``."""
     return " and ".join(NEEDS[name][0] for name in needs if not NEEDS[name][1]())

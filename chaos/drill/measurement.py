@@ -1,8 +1,8 @@
-"""What a drill measured: stamps by whoever saw it, folded into one record (pure).
+"""The measurements of a drill: timestamps from several observers in one record. No I/O.
 
-All stamps are CLOCK_MONOTONIC nanoseconds of one machine. Impact and recovery come from the SLO
-probe, the injection from the runner, everything in between from the receipt stamps that the engine
-keeps beside the ledger. Nobody stamps what flatters himself.
+All timestamps are CLOCK_MONOTONIC nanoseconds on one machine. Impact and recovery times come from
+the SLO probe and the injection time from the fault runner. All times in between are the receive
+times that the engine stores alongside the ledger. No component times its own performance.
 """
 
 from collections.abc import Sequence
@@ -12,13 +12,13 @@ import msgspec
 from chaos.fleet.judge import SECOND_NS, Second
 
 GREEN_SECONDS = 10
-"""Recovery begins with the first this many green seconds on end."""
+"""Number of consecutive healthy seconds that count as recovery, dated from the first of them."""
 GAP_NS = 1_500_000_000
-"""Two seconds of the probe further apart than this are not neighbours."""
+"""Probe samples further apart than this do not count as consecutive."""
 
 
 class ActionTaken(msgspec.Struct, frozen=True):
-    """One step that a responder carried out."""
+    """One action that a responder executed."""
 
     action: str
     service: str
@@ -27,7 +27,10 @@ class ActionTaken(msgspec.Struct, frozen=True):
 
 
 class RunRecord(msgspec.Struct, frozen=True):
-    """One run of one experiment; seconds count from the injection, null where it did not come."""
+    """The result of one run of an experiment.
+
+    Times are seconds since the injection, or None if the event did not occur.
+    """
 
     experiment: str
     policy: str
@@ -53,37 +56,46 @@ class RunRecord(msgspec.Struct, frozen=True):
     handed_over: bool
     ledger: str | None
     convicted: tuple[str, ...] = ()
-    """Agents against whom the ledger holds proof."""
+    """Agents that the ledger proves to be Byzantine."""
     killed: tuple[str, ...] = ()
-    """Agents whose processes the drill killed, the primary among them."""
+    """Agents whose processes the drill killed, including the primary."""
     noticed_s: float | None = None
-    """From the kill until f+1 agents were in a later view."""
+    """Time from the kill until f+1 agents were in a later view."""
     back_s: float | None = None
-    """From the kill until all of them were well again, as new processes."""
+    """Time from the kill until all killed agents were healthy again as new processes."""
     replaced: tuple[str, ...] = ()
-    """Agents that had a new key ordered in at the end of the run."""
+    """Agents that were replaced with a new key at the end of the run."""
     replace_s: float | None = None
-    """From the operator's order for that until the new process was well in the new epoch."""
+    """Time from the operator's replace command until the new agent was healthy in the new epoch."""
     fault_budget: int | None = None
-    """How many more agents might lie or be missing at the very end."""
+    """Number of further Byzantine or missing agents that the swarm could tolerate at the end."""
     prevented: bool | None = None
-    """Whether it was mended before any of the probe's requests failed; null where it could not be."""
+    """Whether the fault was fixed before any probe request failed.
+
+    None if it is not foreseeable.
+    """
     warned_s: float | None = None
-    """When an agent first forecast in the log that something would run out."""
+    """When an agent first recorded a forecast that a resource would run out."""
     failure: str = ""
-    """Why the run does not count as passed; empty when it does."""
+    """Why the run failed. Empty if it passed."""
     origin_ms: int = 0
-    """The moment from which seconds count, in Unix milliseconds; 0 where it never came."""
+    """The time from which the other times are measured, in Unix milliseconds.
+
+    0 if never reached.
+    """
     to_hand_over: bool = False
-    """Whether nothing that is permitted mends it: then it is right to hand it over with its cause."""
+    """Whether no permitted action fixes the fault.
+
+    The correct response is to escalate with the cause.
+    """
     carried_out: bool = True
-    """Whether the drill itself came to its end; where not, it says nothing about the responder."""
+    """Whether the drill itself completed. If not, the record does not reflect on the responder."""
 
 
 def nothing_measured(
     experiment: str, policy: str, seed: int, target: str | None, why: str
 ) -> RunRecord:
-    """The record of a run of which only is known ``why`` it was not carried out."""
+    """Return the record of a run that could not be carried out, with only the reason ``why``."""
     return RunRecord(
         experiment=experiment,
         policy=policy,
@@ -114,14 +126,14 @@ def nothing_measured(
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What ``--json`` writes."""
+    """The drill report that ``--json`` writes."""
 
     machine: dict[str, str | int | float]
     runs: tuple[RunRecord, ...]
 
 
 def impact_ns(seconds: Sequence[Second], injected_ns: int) -> int | None:
-    """When the first of the probe's requests failed after the injection."""
+    """Return the time of the first failed probe request after the injection."""
     for second in seconds:
         if second.first_bad_ns is not None and second.first_bad_ns >= injected_ns:
             return second.first_bad_ns
@@ -129,7 +141,7 @@ def impact_ns(seconds: Sequence[Second], injected_ns: int) -> int | None:
 
 
 def recovery_ns(seconds: Sequence[Second], impact: int) -> int | None:
-    """When the first ten green seconds on end after the impact began; None while they have not."""
+    """Return the start of the first ten consecutive healthy seconds after the impact, or None."""
     run: list[Second] = []
     for second in seconds:
         if second.monotonic_ns + SECOND_NS <= impact:
@@ -147,5 +159,5 @@ def recovery_ns(seconds: Sequence[Second], impact: int) -> int | None:
 
 
 def since(stamp_ns: int | None, origin_ns: int) -> float | None:
-    """Seconds from ``origin_ns`` to a stamp, to the millisecond."""
+    """Return the seconds from ``origin_ns`` to ``stamp_ns``, rounded to the millisecond."""
     return None if stamp_ns is None else round((stamp_ns - origin_ns) / SECOND_NS, 3)

@@ -1,6 +1,6 @@
-"""How a drill looks at what the responders do: through the engine's ledger copy and its stream.
+"""Observes the responders during a drill through the engine's ledger copy and state stream.
 
-Read only, from outside, like any auditor or screen. Nothing here reaches an agent.
+Access is read-only and external, like that of an auditor or a UI client. No agent is contacted.
 """
 
 import asyncio
@@ -29,10 +29,10 @@ POLL_S = 0.02
 
 
 class LedgerTail:
-    """Folds the engine's copy of the ledger as it grows, with the stamps of receipt."""
+    """Follows the engine's ledger copy and applies new entries, keeping their receive times."""
 
     def __init__(self, paths: RunPaths) -> None:
-        """Watch the run at ``paths``; nothing need be there yet."""
+        """Follow the instance at ``paths``, whose files need not exist yet."""
         self._paths = paths
         self._replay: Replay | None = None
         self._next = 1
@@ -40,16 +40,19 @@ class LedgerTail:
 
     @property
     def council(self) -> Council | None:
-        """The fold so far; None before the cluster is founded."""
+        """The state machine with all entries so far applied.
+
+        None until the cluster is bootstrapped.
+        """
         return self._replay.council if self._replay else None
 
     @property
     def proofs(self) -> Mapping[AgentId, Convicted]:
-        """For each agent that the log proves to have lied, the proof."""
+        """The evidence against each agent that the ledger proves to be Byzantine."""
         return self._replay.proofs if self._replay else {}
 
     def poll(self) -> list[Stamped]:
-        """Fold what is new; returns what followed from it."""
+        """Apply the new ledger entries and return the events that they produce."""
         if self._replay is None:
             if not self._paths.genesis.exists():
                 return []
@@ -60,7 +63,8 @@ class LedgerTail:
             except Malformed:
                 return []
             verifier = Ed25519Verifier()
-            # The engine's own fold, to the letter: convictions change what follows.
+            # Configure the state machine exactly as the engine does, because quarantines affect
+            # later events.
             self._replay = Replay(Council(*found, verifier, convicts(verifier)))
         try:
             rows = read_received(self._paths.engine_ledger, self._next)
@@ -74,7 +78,7 @@ class LedgerTail:
         return new
 
     async def until(self, wanted: Callable[[Stamped], bool], within_s: float) -> Stamped | None:
-        """The next thing to follow that is ``wanted``; None when none came in time."""
+        """Wait for the next event that satisfies ``wanted``. Return None on timeout."""
         deadline = asyncio.get_running_loop().time() + within_s
         while asyncio.get_running_loop().time() < deadline:
             for stamped in self.poll():
@@ -85,17 +89,17 @@ class LedgerTail:
 
     @property
     def working(self) -> bool:
-        """Whether the swarm has an incident in hand."""
+        """Whether the swarm is working on an incident."""
         if self.council is None:
             return False
         return any(incident.status.is_automatic for incident in self.council.open_incidents)
 
 
 class Screen:
-    """The newest state that the engine shows, kept for whoever asks."""
+    """Holds the latest state that the engine streams to UI clients."""
 
     def __init__(self, paths: RunPaths) -> None:
-        """Follow the run at ``paths`` once ``run`` is awaited."""
+        """Prepare to follow the instance at ``paths``. ``run`` connects to it."""
         self.state = ScreenState()
         self._link = Link(lambda: runs.target_of(paths), self._take, SystemClock(), random.Random())
 
@@ -104,23 +108,23 @@ class Screen:
             self.state = event.snapshot.state
 
     async def run(self) -> None:
-        """Follow until cancelled."""
+        """Follow the state stream until cancelled."""
         await self._link.run()
 
     @property
     def ready(self) -> bool:
-        """Whether the swarm says that it is ready, and the fleet is green."""
+        """Whether the swarm reports that it is ready and the fleet meets its SLO."""
         swarm, slo = self.state.swarm, self.state.slo
         return swarm is not None and swarm.ready and slo is not None and slo.green
 
     @property
     def primary(self) -> str:
-        """The agent that leads now; empty while nobody is known to."""
+        """The current primary agent, or ``""`` if it is unknown."""
         return self.state.swarm.primary if self.state.swarm else ""
 
 
 def probe_seconds(paths: RunPaths) -> list[Second]:
-    """What the SLO probe has seen so far."""
+    """Return the SLO probe's per-second samples so far."""
     try:
         return read_probe_log(paths.probe_log.read_bytes())
     except OSError:

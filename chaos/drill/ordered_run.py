@@ -1,7 +1,8 @@
-"""A drill that was ordered from a screen, as a process: ``python -m chaos.drill.ordered_run --run-dir DIR``.
+"""The process that runs a drill requested from a UI client.
 
-What to do comes as the first line of standard input; when that closes, the drill ends early and its
-fault is taken out. The last line of standard output says what came of it.
+Run it with ``python -m chaos.drill.ordered_run --run-dir DIR``. The request is the first line of
+stdin. If stdin closes, the drill stops early and reverts its fault. The last line of stdout is the
+result.
 """
 
 import argparse
@@ -26,16 +27,16 @@ STOPPED = "stopped before its end; the fault is out"
 
 
 class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The first line."""
+    """The first line of stdin: the experiment and seed to run."""
 
     experiment: str
     seed: int
 
 
 async def rehearse(paths: RunPaths, plan: ExperimentPlan) -> tuple[str, bool]:
-    """Do the drill in the run at ``paths`` until it is over; what came of it, and whether it passed."""
+    """Run the drill on the instance at ``paths``. Return the result line and whether it passed."""
     stopped = asyncio.create_task(lifeline_stdin().wait())
-    # The world runs already: somebody else started it, and only its place is asked for.
+    # Another process already runs the environment. This object only supplies its paths.
     drill = Drill(World(paths, with_swarm=True), plan)
     working = asyncio.create_task(drill.run())
     try:
@@ -56,7 +57,7 @@ async def rehearse(paths: RunPaths, plan: ExperimentPlan) -> tuple[str, bool]:
 
 
 def main() -> None:
-    """Do one drill."""
+    """Run one drill."""
     parser = argparse.ArgumentParser(
         prog="python -m chaos.drill.ordered_run", description=main.__doc__
     )

@@ -1,4 +1,7 @@
-"""Keeps what proves a run after its world is gone: ledger, keys, charters, proofs, and what replays show."""
+"""Archives the ledger, keys, epoch configurations, evidence and replay data of a drill run.
+
+The archive lets you verify the run after its environment has been deleted.
+"""
 
 import asyncio
 import shutil
@@ -21,19 +24,19 @@ from engine.vocabulary import AgentId
 SEAL_S = 15.0
 POLL_S = 0.1
 MOST_KEPT = 200
-"""Runs: about 100 MB. A kill matrix has 136."""
+"""Maximum number of archived runs, about 100 MB in total. A kill matrix has 136 runs."""
 
 
 def results_folder() -> Path:
-    """Where the ledgers of drills are kept."""
+    """Return the directory in which drill ledgers are archived."""
     return platformdirs.user_state_path("incident-commander") / "drills"
 
 
 class Archive:
-    """The folder that one run is kept in."""
+    """The archive directory of one drill run."""
 
     def __init__(self, paths: RunPaths, watch: LedgerTail) -> None:
-        """Keep the run at ``paths``, whose ledger ``watch`` follows."""
+        """Prepare to archive the instance at ``paths``, whose ledger ``watch`` follows."""
         self._paths = paths
         self._watch = watch
         self._folder = results_folder() / paths.root.name
@@ -41,7 +44,10 @@ class Archive:
         self.ledger = self._folder / "ledger.sqlite"
 
     def keep_files(self) -> None:
-        """Keep what the ledger is checked with; the oldest runs above ``MOST_KEPT`` go."""
+        """Copy the files needed to verify the ledger.
+
+        Delete the oldest runs beyond ``MOST_KEPT``.
+        """
         self._folder.mkdir(parents=True, exist_ok=True)
         for old in oldest_above(self._folder.parent, MOST_KEPT):
             shutil.rmtree(old, ignore_errors=True)
@@ -49,10 +55,10 @@ class Archive:
             shutil.copyfile(path, self._folder / path.name)
 
     def keep_evidence(self, convicted: Collection[AgentId]) -> bool:
-        """Write each proof in the log into a file of its own.
+        """Write each piece of Byzantine evidence in the ledger to its own file.
 
         Returns:
-            Whether there is one against each of ``convicted``, and all of them verify.
+            Whether there is evidence against every agent in ``convicted``, and all of it verifies.
         """
         held = []
         for culprit, proof in self._watch.proofs.items():
@@ -62,9 +68,13 @@ class Archive:
         return all(held) and len(held) == len(convicted)
 
     async def keep_ledger(self) -> bool:
-        """Copy the engine's ledger away once a quorum attests its head; whether the copy verifies."""
+        """Copy the engine's ledger once a quorum has signed its head.
+
+        Return whether the copy verifies.
+        """
         with suppress(FileNotFoundError):
-            # What proves single certificates of later epochs; the ledger proves itself.
+            # Needed to verify single certificates from later epochs. The ledger verifies without
+            # it.
             shutil.copyfile(self._paths.charters, self._folder / self._paths.charters.name)
         deadline = asyncio.get_running_loop().time() + SEAL_S
         verified = False
@@ -76,14 +86,14 @@ class Archive:
                 copy_archives(self._paths.engine_ledger, self.ledger)
                 verified = _holds(self.ledger, self._keys)
         for beside in (self._paths.trace, self._paths.sightings, self._paths.tape):
-            # For replays only: what proves something is the ledger.
+            # These files are only for replays. Verification uses the ledger.
             with suppress(sqlite3.Error):
                 copy_database(beside, self._folder / beside.name)
         return verified
 
 
 def oldest_above(folder: Path, most: int) -> list[Path]:
-    """The folders in ``folder`` that are too many if it is to hold ``most``, the oldest first."""
+    """Return the entries of the directory ``folder`` beyond the newest ``most``, oldest first."""
     found = []
     for path in folder.iterdir():
         with suppress(FileNotFoundError):
@@ -92,10 +102,10 @@ def oldest_above(folder: Path, most: int) -> list[Path]:
 
 
 def copy_database(source: Path, target: Path) -> None:
-    """Copy a SQLite file that is still written to, as it stands at one moment, into one file.
+    """Copy a consistent snapshot of a live SQLite database to a single file.
 
     Raises:
-        sqlite3.Error: there is none at ``source``, or it cannot be read.
+        sqlite3.Error: ``source`` is missing or unreadable.
     """
     target.unlink(missing_ok=True)
     with (
@@ -103,12 +113,12 @@ def copy_database(source: Path, target: Path) -> None:
         closing(sqlite3.connect(target)) as copy,
     ):
         original.backup(copy)
-        # A copy is one file: without this it would ask for a second one whenever it is read.
+        # Turn off WAL mode, in which every reader of the copy would need a second file.
         copy.execute("PRAGMA journal_mode=DELETE")
 
 
 def _holds(path: Path, keys: Path) -> bool:
-    """Whether the offline verifier finds nothing wrong with a ledger or an evidence."""
+    """Check whether a ledger or evidence file passes the offline verifier."""
     try:
         list(verify(path, keys))
     except (Failed, Malformed):

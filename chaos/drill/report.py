@@ -1,7 +1,7 @@
-"""What a drill's runs say together: one line a run, and a table by experiment and responder (pure).
+"""Formats drill results: one line per run, and a table by experiment and responder. No I/O.
 
-Times of runs that did not come to an end are not left out: they count at the cap, marked ``>``, so
-a responder cannot look better by failing.
+Runs that did not recover are included at the time cap and marked ``>``, so that a responder cannot
+improve its figures by failing.
 """
 
 from collections.abc import Iterable, Sequence
@@ -25,7 +25,7 @@ HEADINGS = (
 
 
 def run_line(record: RunRecord) -> str:
-    """One run in one line."""
+    """Format the result of one run as one line."""
     glyph, word = ("✓", "passed") if not record.failure else ("✖", "FAILED")
     swarm = f", against swarm {record.against_swarm}" if record.against_swarm else ""
     parts = [f"{glyph} {word}  {record.experiment} ({record.policy}{swarm}, seed {record.seed})"]
@@ -56,7 +56,7 @@ def _seconds(value: float | None) -> str:
 
 
 def table(records: Sequence[RunRecord], cap_s: float) -> str:
-    """A Markdown table, one row for each experiment, responder and harm to the swarm."""
+    """Return a Markdown table with a row per combination of experiment, responder and agent fault."""
     groups: dict[tuple[str, str], list[RunRecord]] = {}
     for record in records:
         harm = f", {record.against_swarm}" if record.against_swarm else ""
@@ -69,7 +69,7 @@ def table(records: Sequence[RunRecord], cap_s: float) -> str:
 
 def _row(experiment: str, responder: str, runs: list[RunRecord], cap_s: float) -> list[str]:
     faulty = [run for run in runs if run.target is not None]
-    # What nothing permitted mends says nothing about how fast anybody mends.
+    # Faults that no permitted action can fix are left out of the recovery figures.
     mendable = [run for run in faulty if not run.to_hand_over or run.recovered]
     return [
         experiment,
@@ -97,11 +97,11 @@ def _share(answers: Iterable[bool]) -> str:
 
 
 def _spread(values: Sequence[float | None], cap_s: float | None) -> str:
-    """Median with the range; a missing value counts at the cap where there is one."""
+    """Format the median and range. If ``cap_s`` is given, missing values count as the cap."""
     missing = sum(value is None for value in values)
     known = [value for value in values if value is not None]
     if cap_s is not None:
-        # A slow fault may be mended later than that after it went in, and still in time.
+        # A slow fault can be fixed in time yet later than the cap, so use the larger value.
         known += [max([cap_s, *known])] * missing
         missing_mark = ">" if missing * 2 > len(values) else ""
     else:

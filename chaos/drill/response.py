@@ -1,4 +1,4 @@
-"""What the responders did in one run, told from the ledger and its receipt stamps (pure)."""
+"""Reconstructs the responders' actions in a run from the ledger and its receive times. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from typing import Protocol
@@ -14,26 +14,32 @@ from engine.vocabulary import Acted, Diagnosed, FaultKind, OutcomeKind, ServiceN
 
 
 class Remedied(Protocol):
-    """Something that is broken, and that an action may mend."""
+    """A failure that certain actions can fix."""
 
     def mended_by(self, action: str, service: str) -> bool:
-        """Whether this action on this service is a remedy."""
+        """Check whether running ``action`` on ``service`` fixes the failure."""
         ...
 
 
 class Expectation(msgspec.Struct, frozen=True):
-    """The truth about a fault, kept in the drill's memory: what a right answer would be."""
+    """The ground truth of a fault: its correct diagnosis and fix.
+
+    Held only in the drill's memory.
+    """
 
     service: ServiceName
     kind: FaultKind
     repair: str
-    """The action that mends it, by its name on the wire; where it belongs to another service, that one's
-    name follows after a space. Empty when nothing that is permitted mends it."""
+    """Wire name of the action that fixes the fault.
+
+    If the action targets a different service, a space and that service's name follow. Empty if no
+    permitted action fixes it.
+    """
     instead: tuple[str, ...] = ()
-    """Others that mend it as well."""
+    """Alternative actions that also fix the fault."""
 
     def mended_by(self, action: str, service: str) -> bool:
-        """Whether this action on this service is a remedy."""
+        """Check whether running ``action`` on ``service`` fixes the fault."""
         known = {
             f"{repair} {self.service}" if " " not in repair else repair for repair in self.repairs
         }
@@ -41,29 +47,29 @@ class Expectation(msgspec.Struct, frozen=True):
 
     @property
     def repairs(self) -> tuple[str, ...]:
-        """All that mend it."""
+        """All actions that fix the fault."""
         return (self.repair, *self.instead) if self.repair else ()
 
 
 class Stamped(msgspec.Struct, frozen=True):
-    """One thing that followed from the log, and when the engine received its batch."""
+    """A state machine event and the time at which the engine received its batch."""
 
     received_ns: int
     happening: Happening
 
 
 class Story(msgspec.Struct, frozen=True):
-    """Stamps in CLOCK_MONOTONIC ns, null where it did not come."""
+    """Timeline of a response. Times are CLOCK_MONOTONIC ns, or None if the event did not occur."""
 
     warned_ns: int | None
-    """When an agent first forecast that something would run out."""
+    """When an agent first forecast that a resource would run out."""
     detected_ns: int | None
     diagnosed_ns: int | None
-    """When the right service and kind first led a diagnosis."""
+    """When a diagnosis first ranked the correct service and fault kind highest."""
     decided_ns: int | None
     acted_ns: int | None
     diagnosis_right: bool | None
-    """Whether the last diagnosis before the first action was right; null without any."""
+    """Whether the last diagnosis before the first action was correct. None if there was none."""
     actions: tuple[ActionTaken, ...]
     needless_actions: int
     handed_over: bool
@@ -76,14 +82,14 @@ def story_of(
     injected_ns: int,
     also: Sequence[Expectation] = (),
 ) -> Story:
-    """Tell what happened after ``injected_ns``.
+    """Return the timeline of the swarm's response since ``injected_ns``.
 
     Args:
-        log: all that followed from the ledger.
-        council: the fold of it.
-        truth: what was broken; None for nothing.
-        injected_ns: since when.
-        also: what else was broken.
+        log: All events that the ledger produced.
+        council: The state machine with the ledger applied.
+        truth: The injected failure, or None if there was none.
+        injected_ns: The injection time.
+        also: Any additional injected failures.
     """
     truths = (*([truth] if truth is not None else []), *also)
     after = [stamped for stamped in log if stamped.received_ns >= injected_ns]
@@ -113,7 +119,7 @@ def story_of_script(
     injected_ns: int,
     also: Sequence[Expectation] = (),
 ) -> Story:
-    """The same for a responder of the fleet's own, of whom only the steps are known."""
+    """Return the timeline for one of the fleet's scripted responders, which report only actions."""
     after = [step for step in steps if step.at_ns >= injected_ns]
     actions = tuple(
         ActionTaken(it.action, it.service, OutcomeKind.DONE, since(it.at_ns, injected_ns))
@@ -137,7 +143,7 @@ def needless(
     truth: Remedied | None,
     also: Sequence[Remedied] = (),
 ) -> int:
-    """Actions that changed something without need: another target or kind, or a repetition."""
+    """Count completed actions that were unnecessary: wrong target, wrong action, or a repeat."""
     left = [*([truth] if truth is not None else []), *also]
     found = 0
     for action in actions:
@@ -156,7 +162,10 @@ def _first(log: Iterable[Stamped], kind: str) -> int | None:
 
 
 def _named(happening: Happening, truths: Sequence[Expectation]) -> Expectation | None:
-    """What of the truth a diagnosis puts first; None for a wrong one, and for anything else."""
+    """Return the entry of ``truths`` that a diagnosis event ranks first.
+
+    Return None for a wrong diagnosis or any other kind of event.
+    """
     match happening:
         case Happening(kind="diagnosed", operation=Diagnosed(hypotheses=(best, *_))):
             return next(
@@ -167,7 +176,10 @@ def _named(happening: Happening, truths: Sequence[Expectation]) -> Expectation |
 
 
 def _last_diagnosis_right(log: Iterable[Stamped], truths: Sequence[Expectation]) -> bool | None:
-    """Whether the last diagnosis before the first action was right; None without any."""
+    """Check whether the last diagnosis before the first action was correct.
+
+    None if there was none.
+    """
     right: bool | None = None
     for stamped in log:
         if stamped.happening.kind == "diagnosed":
@@ -178,7 +190,7 @@ def _last_diagnosis_right(log: Iterable[Stamped], truths: Sequence[Expectation])
 
 
 def _all_named(log: Sequence[Stamped], truths: Sequence[Expectation]) -> bool | None:
-    """Whether each of several causes was found sooner or later; None without any diagnosis."""
+    """Check whether every cause was diagnosed at some point. None if there was no diagnosis."""
     if _first(log, "diagnosed") is None:
         return None
     found = [_named(stamped.happening, truths) for stamped in log]

@@ -1,7 +1,8 @@
-"""One run of one experiment: break it for real, watch who mends it, and measure.
+"""Runs one experiment: injects a real fault, observes the responder and measures the result.
 
-The truth stays in this process's memory until the run is over. The fault goes in and out through
-a runner process whose credential no responder has; it is not taken out before the incident is over.
+The ground truth stays in this process's memory until the run ends. A fault runner process injects
+and reverts the fault, using a credential that no responder has. The fault is not reverted before
+the incident ends.
 """
 
 import asyncio
@@ -50,32 +51,38 @@ from engine.vocabulary import AgentId
 Responder = Literal["swarm"] | FleetResponder
 
 READY_S = 60.0
-"""For a swarm of the usual size, on a busy machine; each further agent starts another process."""
+"""Startup timeout for a default-size swarm on a busy machine.
+
+Larger swarms get more time, because each agent is another process.
+"""
 CAP_S = 60.0
-"""An incident that is not over after this long counts as not recovered."""
+"""An incident that lasts longer than this counts as not recovered."""
 QUIET_S = 30.0
-"""How long a drill without a fault watches that nobody acts."""
+"""How long a drill without a fault checks that no action is taken."""
 GREEN_BEFORE = 3
-"""Green seconds of the probe before anything is broken: a baseline."""
+"""Number of healthy probe seconds required before the fault is injected."""
 SETTLE_S = 120.0
-"""A minute without payments leaves some 600 orders unsure, of which 40 a second are settled at best, and far
-fewer on a busy machine."""
+"""Maximum wait for pending orders.
+
+A one-minute payments outage leaves about 600 orders unconfirmed. At best 40 settle per second, and
+far fewer on a busy machine.
+"""
 CONVICTED_WITHIN_S = 60.0
 REPLACE_S = 90.0
 POLL_S = 0.1
 
 
 class DrillFailed(RuntimeError):
-    """The drill itself could not be carried out; says nothing about the responders."""
+    """The drill itself could not be carried out. This is not a failure of the responders."""
 
 
 class Outcome(msgspec.Struct):
-    """What a run found out, as it goes on."""
+    """The observations that a drill collects while it runs."""
 
     injected_ns: int = 0
     took_effect: bool = False
     calm_ns: int = 0
-    """Up to then nobody had felt the fault: whatever failed had passed by itself."""
+    """Probe failures before this time were transient and do not count as the fault's impact."""
     present_at_recovery: bool | None = None
     recovered: bool = False
     prevented: bool = False
@@ -84,10 +91,10 @@ class Outcome(msgspec.Struct):
     verified: bool | None = None
     integrity: Integrity | None = None
     interventions: tuple[Intervention, ...] = ()
-    """What the fleet's own responder did."""
+    """The actions of the fleet's scripted responder."""
     evidence_holds: bool = True
     convicted: tuple[AgentId, ...] = ()
-    """Before anybody was replaced: whoever is, is held against nobody any more."""
+    """The agents quarantined before any replacement, because a replacement clears the quarantine."""
     harmed: Harmed | None = None
     replaced: AgentId | None = None
     replace_s: float | None = None
@@ -96,7 +103,7 @@ class Outcome(msgspec.Struct):
 
 
 class Drill:
-    """One run in a running world."""
+    """One run of an experiment in a running environment."""
 
     def __init__(
         self,
@@ -106,7 +113,10 @@ class Drill:
         against_swarm: str | None = None,
         cap_s: float = CAP_S,
     ) -> None:
-        """Prepare; ``run`` does it. What a plan says of harm to the swarm is for whoever makes its world."""
+        """Prepare the drill; ``run`` executes it.
+
+        The plan's agent fault is not read here: the code that creates the environment must handle it.
+        """
         self._world = world
         self._paths = world.paths
         self._plan = plan
@@ -123,23 +133,23 @@ class Drill:
 
     @property
     def rehearsal(self) -> Rehearsal | None:
-        """The runner, once it is started."""
+        """The fault runner client, or None until the runner has started."""
         return self._rehearsal
 
     @property
     def watch(self) -> LedgerTail:
-        """The ledger as this drill sees it."""
+        """This drill's view of the ledger."""
         return self._watch
 
     @property
     def injected_s(self) -> float | None:
-        """When the fault took effect (Unix seconds); None where there was none."""
+        """When the fault took effect, in Unix seconds. None if no fault took effect."""
         if self._plan.fault is None or not self._found.took_effect:
             return None
         return _unix_ms(self._found.injected_ns) / 1e3
 
     async def close(self) -> None:
-        """Take the fault out if it is still in, and stop following."""
+        """Revert the fault if it is still active, and stop the background tasks."""
         withdraw(self._paths)
         for task in (self._following, self._aftermath):
             if task is not None:
@@ -150,10 +160,10 @@ class Drill:
             await self._rehearsal.abandon()
 
     async def run(self) -> RunRecord:
-        """Do the whole run.
+        """Run the drill from start to finish and return its record.
 
         Raises:
-            DrillFailed: fleet or swarm did not get ready, or the fault could not be put in.
+            DrillFailed: The fleet or swarm did not become ready, or the injection failed.
         """
         await self.ready()
         announce(self._paths)
@@ -179,10 +189,10 @@ class Drill:
         return self._record(found)
 
     async def ready(self) -> None:
-        """Wait until the fleet is green and whoever responds is ready.
+        """Wait until the fleet meets its SLO and the responder is ready.
 
         Raises:
-            DrillFailed: they did not get ready in time.
+            DrillFailed: The wait timed out.
         """
         if self._responder == "swarm":
             self._following = asyncio.create_task(self._screen.run())
@@ -196,7 +206,8 @@ class Drill:
             raise DrillFailed(f"fleet and swarm were not ready in {within_s:.0f} s") from error
 
     async def _until_ready(self) -> None:
-        # Another process's log and stream: there is no event of ours to wait for.
+        # Poll, because the state comes from another process's log and stream, with no event to
+        # await.
         while not (self._green() and self._responders_ready()):  # noqa: ASYNC110
             await asyncio.sleep(POLL_S)
 
@@ -230,7 +241,7 @@ class Drill:
         found.took_effect = effect.took_effect
 
     def _harm_swarm(self) -> None:
-        """Harm the responders at the moment when they are needed."""
+        """Inject the agent fault at the same time as the fleet fault, when the agents are needed."""
         if self._against_swarm is None:
             return
         try:
@@ -246,7 +257,7 @@ class Drill:
         self._aftermath = asyncio.create_task(harming.follow(self._found.harmed))
 
     async def _until_over(self, found: Outcome) -> None:
-        """Wait until the probe saw the recovery and the swarm has closed its incident."""
+        """Wait until the probe shows recovery and the swarm has closed its incident."""
         loop = asyncio.get_running_loop()
         span_s = QUIET_S if self._plan.expectation is None else self._cap_s
         deadline = found.injected_ns / 1e9 + span_s
@@ -255,7 +266,8 @@ class Drill:
             seconds = probe_seconds(self._paths)
             impact = impact_ns(seconds, max(found.injected_ns, found.calm_ns))
             if impact is not None and self._plan.foreseeable:
-                # What takes long to hurt leaves as much time to mend it as everything else.
+                # For a slow fault, start the time cap at impact, so the responder has the usual
+                # time.
                 deadline = impact / 1e9 + self._cap_s
             recovery = None if impact is None else recovery_ns(seconds, impact)
             if recovery is not None and not found.recovered and await self._was_a_blip():
@@ -267,7 +279,7 @@ class Drill:
                 found.recovered = found.prevented = True
                 found.present_at_recovery = await self._present()
             if self._plan.expectation is None:
-                pass  # Whoever acts is wrong, up to the last second.
+                pass  # No fault was injected, so watch for unnecessary actions until the deadline.
             elif (found.recovered and not self._watch.working) or (
                 self._plan.hopeless and self._story(found.injected_ns).handed_over
             ):
@@ -275,9 +287,9 @@ class Drill:
             await asyncio.sleep(POLL_S)
 
     async def _was_a_blip(self) -> bool:
-        """Whether customers are served again although nobody acted and what is running out still is.
+        """Check whether the probe recovered without any action while a slow fault is still active.
 
-        It does not heal by itself, so what they felt was something else: a busy machine, for instance.
+        Such a fault does not heal by itself, so the failures had another cause, such as a busy machine.
         """
         if not self._plan.foreseeable or not await self._present():
             return False
@@ -286,14 +298,14 @@ class Drill:
         return not scripted and self._story(self._found.injected_ns).acted_ns is None
 
     async def _was_spared(self, seconds: Sequence[Second]) -> bool:
-        """Whether the fault was acted on before it hurt any customer, and none noticed since."""
+        """Check whether the fault was handled before any customer impact, with none since."""
         if self._plan.expectation is None or self._green_since_acting(seconds) is None:
             return False
-        # What hurts at once is only over when it is gone.
+        # A fault that has no warning period must also be gone to count as handled.
         return self._plan.foreseeable or not await self._present()
 
     def _green_since_acting(self, seconds: Sequence[Second]) -> int | None:
-        """The first of ten green seconds on end after the first action."""
+        """Return the start of the first ten consecutive healthy seconds after the first action."""
         acted_ns = self._story(self._found.injected_ns).acted_ns
         return None if acted_ns is None else recovery_ns(seconds, acted_ns)
 
@@ -307,10 +319,10 @@ class Drill:
         effect = await self._rehearsal.over()
         found.undone = effect is None or not effect.present
 
-    # --- after it -------------------------------------------------------------------------------
+    # --- after the fault --------------------------------------------------------------------------
 
     async def _settle(self, found: Outcome) -> None:
-        """Let the customers go home and compare what they were told with what is there."""
+        """Stop the traffic, let pending orders settle, and compare acknowledged and stored orders."""
         with suppress(OSError):
             found.interventions = (await self._faults.say(Respond("off"))).interventions
             await self._faults.say(Traffic(on=False))
@@ -323,14 +335,14 @@ class Drill:
             await asyncio.sleep(POLL_S)
 
     async def let_customers_return(self) -> None:
-        """Open the shop again, for whoever goes on looking at it."""
+        """Resume customer traffic, for a user who keeps watching the demo."""
         with suppress(OSError):
             await self._faults.say(Traffic(on=True))
 
-    # --- a traitor ------------------------------------------------------------------------------
+    # --- the Byzantine agent ----------------------------------------------------------------------
 
     async def _until_convicted(self) -> None:
-        """Give the council time to order what is proven, where there is proof."""
+        """Wait until the Byzantine agent is quarantined, if its misbehaviour can be proven."""
         traitor = self._world.traitor
         if traitor is None or traitor.kind not in PROVABLE:
             return
@@ -340,7 +352,7 @@ class Drill:
             self._watch.poll()
 
     async def _replace_traitor(self, found: Outcome) -> None:
-        """End the run as an operator would: with a new key for whoever was turned."""
+        """Replace the Byzantine agent with one that has a new key, as an operator would."""
         traitor = self._world.traitor
         if traitor is None:
             return
@@ -371,7 +383,7 @@ class Drill:
     # --- the record -----------------------------------------------------------------------------
 
     def not_carried_out(self, why: str) -> RunRecord:
-        """The record of a run that ended in ``DrillFailed``: it counts as failed, with what it has."""
+        """Return the record of a run that raised ``DrillFailed``: failed, with its partial results."""
         return msgspec.structs.replace(self._record(self._found), failure=why, carried_out=False)
 
     def _record(self, found: Outcome) -> RunRecord:
@@ -440,11 +452,11 @@ class Drill:
 
 
 def ready_within_s(agents: int) -> float:
-    """How long fleet and swarm may take until they are ready, with so many agents."""
+    """Return the startup timeout for a fleet and a swarm of ``agents`` agents."""
     return READY_S * max(1.0, agents / SIZE)
 
 
 def _unix_ms(stamp_ns: int) -> int:
-    """The time of day of a stamp of CLOCK_MONOTONIC."""
+    """Convert a CLOCK_MONOTONIC timestamp to Unix milliseconds."""
     clock = SystemClock()
     return clock.unix_ms() - (clock.monotonic_ns() - stamp_ns) // 1_000_000

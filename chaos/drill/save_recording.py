@@ -1,4 +1,4 @@
-"""Keeps what a drill saw as a recording, and the truth about it in a folder of its own."""
+"""Saves a drill's telemetry as a recording, with the ground truth in a separate directory."""
 
 from pathlib import Path
 
@@ -17,14 +17,14 @@ TRUTH = "truth"
 def keep_recording(
     plan: ExperimentPlan, injected_s: float | None, paths: RunPaths, folder: str
 ) -> Path:
-    """Write the recording of a run under ``folder``, and what was done to the fleet beside it.
+    """Write the recording of a run and its ground truth under ``folder``.
 
-    ``injected_s`` is when the fault took effect (Unix seconds), None where there was none. The
-    truth goes to ``folder/truth``, never into the recording: nothing that detects or diagnoses may
-    see it. Returns the recording's folder.
+    ``injected_s`` is when the fault took effect (Unix seconds), or None if there was no fault. The
+    ground truth goes to ``folder/truth`` and never into the recording, so that detection and
+    diagnosis cannot read it. Returns the recording's directory.
 
     Raises:
-        Malformed: there is such a recording already, or the tape cannot be read.
+        Malformed: The recording already exists, or the telemetry buffer is unreadable.
     """
     identity = f"{plan.name}-{plan.seed}"
     recording, beside = Path(folder) / identity, Path(folder) / TRUTH / f"{identity}.json"

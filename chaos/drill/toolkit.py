@@ -1,7 +1,8 @@
-"""What Chaos Toolkit calls when it runs an experiment of ours: ``chaos run assets/experiments/leak.yaml``.
+"""Probes and actions for Chaos Toolkit, as in ``chaos run assets/experiments/leak.yaml``.
 
-It needs a shop that runs already (``main.py up``). The fault stands in the shop's undo ledger before it
-is in, so it goes back at the latest when the shop ends, whatever became of Chaos Toolkit.
+The demo shop must already be running (``main.py up``). Each fault is written to the shop's undo
+ledger before it is injected. It is therefore reverted at the latest when the shop stops, even if
+Chaos Toolkit crashes.
 """
 
 import secrets
@@ -18,10 +19,10 @@ GREEN_SECONDS = 3
 
 
 def customers_are_served() -> bool:
-    """Whether all was well in the last seconds, by the word of the SLO probe.
+    """Check whether the SLO probe saw only healthy results in the last few seconds.
 
     Raises:
-        NotFound: no shop runs.
+        NotFound: No demo shop is running.
     """
     try:
         last = read_probe_log(Place().paths().probe_log.read_bytes())[-GREEN_SECONDS:]
@@ -31,13 +32,13 @@ def customers_are_served() -> bool:
 
 
 def put_in(fault: dict[str, Any]) -> str:
-    """Put ``fault`` into the newest shop that runs; gives what its own probe measured.
+    """Inject ``fault`` into the most recently started shop. Return the measured effect.
 
     Raises:
-        NotFound: no shop runs.
-        ValidationError: there is no such fault.
-        RuntimeError: it did not take effect.
-        OSError: the shop cannot be reached, or refuses.
+        NotFound: No demo shop is running.
+        ValidationError: ``fault`` is not a valid fault.
+        RuntimeError: The fault did not take effect.
+        OSError: The shop is unreachable or rejects the request.
     """
     faults = FaultSocketClient(Place().paths())
     answer = faults.say_now(Inject(secrets.token_hex(8), msgspec.convert(fault, Fault)))
@@ -47,11 +48,11 @@ def put_in(fault: dict[str, Any]) -> str:
 
 
 def take_out() -> str:
-    """Take out whatever is in.
+    """Revert all active faults.
 
     Raises:
-        NotFound: no shop runs.
-        OSError: the shop cannot be reached, or refuses.
+        NotFound: No demo shop is running.
+        OSError: The shop is unreachable or rejects the request.
     """
     FaultSocketClient(Place().paths()).say_now(UndoAll())
     return "nothing is in any more"

@@ -1,4 +1,4 @@
-"""Whether a run passes, from what it found out (pure)."""
+"""Decides from its measurements whether a drill run passed. No I/O."""
 
 from chaos.drill.attack_swarm import Harmed
 from chaos.drill.byzantine_agent import PROVABLE
@@ -8,7 +8,7 @@ from chaos.fleet.order_integrity import Integrity
 
 
 def failure_of(record: RunRecord, integrity: Integrity | None) -> str:
-    """Why a run does not pass; empty when it does (pure)."""
+    """Return why a run failed, or ``""`` if it passed. No I/O."""
     if not record.took_effect:
         return "the fault did not take effect"
     if not record.undone:
@@ -21,7 +21,7 @@ def failure_of(record: RunRecord, integrity: Integrity | None) -> str:
 
 
 def _missed(record: RunRecord) -> str:
-    """What the swarm did not do as it should; empty when it did everything."""
+    """Return what the swarm did wrong or failed to do, or ``""`` if its response was correct."""
     if record.needless_actions:
         return f"needless actions: {record.needless_actions}"
     if record.target is None:
@@ -42,7 +42,7 @@ def _missed(record: RunRecord) -> str:
 
 
 def wrongly_judged(record: RunRecord, traitor: Traitor | None) -> str:
-    """Whether the wrong agents were convicted, in words; empty when all is right (pure)."""
+    """Describe any wrong or missing quarantine, or return ``""`` if there is none. No I/O."""
     if record.policy != "swarm":
         return ""
     right = {traitor.agent} if traitor is not None and traitor.kind in PROVABLE else set()
@@ -55,12 +55,12 @@ def wrongly_judged(record: RunRecord, traitor: Traitor | None) -> str:
 
 
 def still_missing(budget: int | None, whole: int, harmed: Harmed | None) -> str:
-    """Whether the swarm ends with less than it began with, in words; empty when it is whole.
+    """Describe how the swarm is still degraded at the end of a run, or return ``""``.
 
     Args:
-        budget: faults that it can still bear, None where nothing was done to that.
-        whole: as many as it could bear at first.
-        harmed: whom the drill killed.
+        budget: The remaining fault budget, or None if the drill did not affect it.
+        whole: The initial fault budget.
+        harmed: The agents that the drill killed.
     """
     if budget is not None and budget < whole:
         return f"the fault budget is {budget} of {whole} at the end"

@@ -1,8 +1,8 @@
-"""The drill's watchdog, as a process: undoes every fault when the runner dies before it could.
+"""The watchdog process: reverts all faults if the fault runner dies before it does so.
 
-It reads a pipe that only the runner holds. The end of the pipe without the word that all is
-undone means that the runner is gone, however it went: then whatever the undo ledger still lists
-is taken out, through the socket for drills, within two seconds.
+The watchdog reads a pipe that only the runner holds. If the pipe closes without the "finished"
+line, the runner has died. The watchdog then reverts everything in the undo ledger through the fault
+socket, within two seconds.
 """
 
 import argparse
@@ -23,7 +23,10 @@ TRY_EVERY_S = 0.1
 
 
 def watch(door: FaultSocketClient) -> bool:
-    """Wait for the end of standard input; whether nothing is in any more."""
+    """Wait for stdin to close and revert the faults if needed.
+
+    Return whether none is left active.
+    """
     last = b""
     while data := os.read(sys.stdin.fileno(), 4_096):
         last = (last + data)[-len(FINISHED) :]
@@ -34,7 +37,7 @@ def watch(door: FaultSocketClient) -> bool:
         try:
             door.say_now(UndoAll())
         except (FileNotFoundError, ConnectionRefusedError):
-            # Nobody listens at the socket: the orchestrator has ended, and every fault with it.
+            # The socket has no listener: the orchestrator has exited, and its faults ended with it.
             return True
         except OSError:
             time.sleep(TRY_EVERY_S)
@@ -44,14 +47,15 @@ def watch(door: FaultSocketClient) -> bool:
 
 
 def main() -> None:
-    """Watch one drill runner."""
+    """Revert all faults if the fault runner dies."""
     parser = argparse.ArgumentParser(
         prog="python -m chaos.drill.watchdog", description=main.__doc__
     )
     parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
     given = parser.parse_args()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        # It has to outlive whoever ends the drill, and ends by itself right after.
+        # The watchdog must outlive a signal that stops the drill. It exits by itself right
+        # afterwards.
         signal.signal(number, signal.SIG_IGN)
     os.write(sys.stdout.fileno(), READY)
     done = watch(FaultSocketClient(RunPaths(given.run_dir)))

@@ -1,1 +1,1 @@
-"""Faults: each is put in, proves that it took effect, and is taken out again."""
+"""Faults for the demo fleet. Each can be injected, verified and reverted."""

@@ -1,4 +1,4 @@
-"""Which code puts in which fault."""
+"""Maps each fault type to its injector."""
 
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
@@ -79,5 +79,5 @@ CODES: Mapping[type, Callable[[Any], FaultCode]] = MappingProxyType(
 
 
 def code_of(fault: Fault) -> FaultCode:
-    """The code that puts ``fault`` in and takes it out."""
+    """Return the injector that injects and reverts ``fault``."""
     return Together(fault, code_of) if isinstance(fault, Several) else CODES[type(fault)](fault)

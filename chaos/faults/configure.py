@@ -1,4 +1,4 @@
-"""A configuration that fails requests goes live on a service, while its release stays."""
+"""Fault: a service loads a configuration that makes requests fail. Its release is unchanged."""
 
 from msgspec.structs import replace
 
@@ -7,22 +7,22 @@ from chaos.faults.fault import Configure, Effect, Ground, Mark
 
 
 class Misconfigure:
-    """Took effect: of requests sent straight to the service, at least a fifth fail.
+    """Injects a bad configuration.
 
-    Present: while the configuration is the one that is live.
+    The fault has taken effect when at least 20 % of direct requests to the service fail. It is
+    present while that configuration is live.
     """
 
     def __init__(self, fault: Configure) -> None:
-        """Load the configuration that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The configuration that is about to be replaced."""
+        """Record the service's current configuration."""
         service = self._fault.service
         return Mark(ground.generation(service), former=ground.configuration(service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Load it and measure what it does to requests."""
+        """Load the bad configuration and measure the request failure rate."""
         began_ns = ground.monotonic_ns()
         await ground.configure(self._fault.service, self._fault.configuration)
         for _ in range(MEASURE_AT_MOST):
@@ -32,13 +32,13 @@ class Misconfigure:
         return mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it failed requests when it went live, and is still live."""
+        """Report whether the configuration made requests fail and whether it is still live."""
         took_effect = mark.took_effect_ns > 0
         measured = "a fifth of requests or more fail" if took_effect else "requests do not fail"
         live = ground.configuration(self._fault.service) == self._fault.configuration
         return Effect(took_effect, mark.took_effect_ns, live, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Load the former configuration again, unless somebody has."""
+        """Restore the previous configuration if the bad one is still live."""
         if ground.configuration(self._fault.service) == self._fault.configuration:
             await ground.configure(self._fault.service, mark.former)

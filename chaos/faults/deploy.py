@@ -1,30 +1,30 @@
-"""A release that fails requests goes live on a service."""
+"""Fault: a release that makes requests fail is deployed to a service."""
 
 from chaos.faults.fault import DeployRelease, Effect, Ground, Mark
 
 FAILING_PERMILLE = 200
-"""From this share of failed requests on, the release has taken effect."""
+"""Failure rate, in requests per thousand, at which the fault counts as having taken effect."""
 MEASURE_AT_MOST = 3
 UNDO_AT_MOST = 3
-"""A run that somebody restarted meanwhile is another one: look again."""
+"""A concurrent restart changes the process instance, so the rollback may need a retry."""
 
 
 class Deploy:
-    """Took effect: of requests sent straight to the service, at least a fifth fail.
+    """Deploys a bad release.
 
-    Present: while the release is the one that is live.
+    The fault has taken effect when at least 20 % of direct requests to the service fail. It is
+    present while that release is live.
     """
 
     def __init__(self, fault: DeployRelease) -> None:
-        """Deploy the release that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run whose release is about to be replaced."""
+        """Record the current process instance and its release."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Deploy it and measure what it does to requests."""
+        """Deploy the bad release and measure the request failure rate."""
         await ground.deploy(self._fault.service, self._fault.release)
         for _ in range(MEASURE_AT_MOST):
             failed, asked = await ground.failing(self._fault.service)
@@ -33,13 +33,13 @@ class Deploy:
         return mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it failed requests when it went live, and is still live."""
+        """Report whether the release made requests fail and whether it is still live."""
         took_effect = mark.took_effect_ns > 0
         measured = "a fifth of requests or more fail" if took_effect else "requests do not fail"
         return Effect(took_effect, mark.took_effect_ns, self._live(ground), measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Deploy the former release again, unless somebody has or does at this moment."""
+        """Redeploy the previous release, unless a rollback is already done or in progress."""
         for _ in range(UNDO_AT_MOST):
             if not self._live(ground) or mark.generation is None:
                 return

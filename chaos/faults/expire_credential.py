@@ -1,4 +1,4 @@
-"""A service's password has expired: its database lets it in no more, however often it is started anew."""
+"""Fault: a service's database password expires. Restarting the service does not help."""
 
 from msgspec.structs import replace
 
@@ -6,18 +6,17 @@ from chaos.faults.fault import Effect, ExpireCredential, Ground, Mark
 
 
 class Expire:
-    """Took effect: the database refuses the service's account. Present: while it does."""
+    """Expires a database password. The fault is present while the database rejects the account."""
 
     def __init__(self, fault: ExpireCredential) -> None:
-        """Let the password of the service that ``fault`` names expire."""
         self._service = fault.service
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that logs on with it."""
+        """Record the process instance that uses the password."""
         return Mark(ground.generation(self._service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Let it expire, end the connections that it opened, and try it."""
+        """Expire the password, close the service's database sessions and check that a login fails."""
         began_ns = ground.monotonic_ns()
         await ground.expire(self._service)
         return (
@@ -25,12 +24,12 @@ class Expire:
         )
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether the account was refused, and still is."""
+        """Report whether the database rejected the account and whether it still does."""
         took_effect = mark.took_effect_ns > 0
         measured = "the database refuses its password" if took_effect else "it may log on"
         present = took_effect and await ground.expired(self._service)
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Let the same password count again."""
+        """Make the same password valid again."""
         await ground.renew(self._service)

@@ -1,4 +1,4 @@
-"""What a fault is, what putting it in leaves to remember, and what it may touch."""
+"""The fault types, the state needed to revert them, and the interfaces for injecting them."""
 
 from typing import Protocol
 
@@ -11,60 +11,60 @@ from engine.vocabulary import Generation
 
 
 class KillService(msgspec.Struct, frozen=True, tag="kill", forbid_unknown_fields=True):
-    """The process of a service is ended with SIGKILL."""
+    """Fault that kills a service's process with SIGKILL."""
 
     service: str
 
 
 class DeployRelease(msgspec.Struct, frozen=True, tag="deploy", forbid_unknown_fields=True):
-    """Another release of a service goes live."""
+    """Fault that deploys a different release of a service."""
 
     service: str
     release: str
 
 
 class LeakFiles(msgspec.Struct, frozen=True, tag="leak", forbid_unknown_fields=True):
-    """A release goes live that opens files and never closes them."""
+    """Fault that deploys a release that leaks file descriptors."""
 
     service: str
     release: str
 
 
 class HoardMemory(msgspec.Struct, frozen=True, tag="hoard", forbid_unknown_fields=True):
-    """A release goes live that keeps what it was asked, in a run that may have only so much memory."""
+    """Fault that deploys a release that leaks memory on requests, under a memory limit."""
 
     service: str
     release: str
 
 
 class ShipRelease(msgspec.Struct, frozen=True, tag="ship", forbid_unknown_fields=True):
-    """Another release of a service goes live, with nothing wrong in it."""
+    """Harmless change that deploys a healthy release of a service."""
 
     service: str
     release: str
 
 
 class HangService(msgspec.Struct, frozen=True, tag="hang", forbid_unknown_fields=True):
-    """The process of a service is stopped where it stands: it is there and does nothing."""
+    """Fault that suspends a service's process, so that it exists but does not respond."""
 
     service: str
 
 
 class StarveService(msgspec.Struct, frozen=True, tag="starve", forbid_unknown_fields=True):
-    """A service gets a small share of a processor, however often it is started anew."""
+    """Fault that limits a service to a small share of a CPU. The limit survives restarts."""
 
     service: str
     percent: int
 
 
 class UseUpFiles(msgspec.Struct, frozen=True, tag="use-up-files", forbid_unknown_fields=True):
-    """The process of a service may open no more files and connections."""
+    """Fault that prevents a service's process from opening more files or connections."""
 
     service: str
 
 
 class SpoilLink(msgspec.Struct, frozen=True, tag="spoil-link", forbid_unknown_fields=True):
-    """Something is wrong with the link from one service to another; both are well."""
+    """Fault that degrades the network link between two healthy services."""
 
     service: str
     """The callee."""
@@ -73,90 +73,90 @@ class SpoilLink(msgspec.Struct, frozen=True, tag="spoil-link", forbid_unknown_fi
 
 
 class FillDisk(msgspec.Struct, frozen=True, tag="fill-disk", forbid_unknown_fields=True):
-    """The disk under a database is full."""
+    """Fault that fills a database's disk."""
 
     service: str
 
 
 class LoseName(msgspec.Struct, frozen=True, tag="lose-name", forbid_unknown_fields=True):
-    """The name of a service does not resolve any more."""
+    """Fault that stops a service's name from resolving."""
 
     service: str
 
 
 class WriteLog(msgspec.Struct, frozen=True, tag="write-log", forbid_unknown_fields=True):
-    """A service logs what hurts nobody, again and again."""
+    """Harmless change that repeatedly writes a message to a service's log."""
 
     service: str
     message: str
     detail: str = ""
-    """What varies: in a real log, often what somebody else wrote."""
+    """The variable part of the log line. In real logs this is often untrusted input."""
     level: str = "warning"
     lines: int = 100
     seconds: float = 5.0
 
 
 class Crowd(msgspec.Struct, frozen=True, tag="crowd", forbid_unknown_fields=True):
-    """More customers come than usual."""
+    """Harmless change that sends more customer traffic than usual."""
 
     service: str
-    """Where they come in."""
+    """The service that receives the traffic."""
     rate: int
-    """So many more a second."""
+    """Additional customers per second."""
 
 
 class Configure(msgspec.Struct, frozen=True, tag="configure", forbid_unknown_fields=True):
-    """Another configuration of a service goes live; its release stays."""
+    """Fault that loads a different configuration into a service without changing its release."""
 
     service: str
     configuration: str
 
 
 class HoldLock(msgspec.Struct, frozen=True, tag="hold-lock", forbid_unknown_fields=True):
-    """A session locks a table of a database and does nothing more."""
+    """Fault in which a database session locks a table and then stays idle."""
 
     service: str
     table: str
 
 
 class FillCache(msgspec.Struct, frozen=True, tag="fill-cache", forbid_unknown_fields=True):
-    """Somebody fills a cache up to the last byte, with what never expires."""
+    """Fault that fills a cache completely with entries that never expire."""
 
     service: str
 
 
 class Storm(msgspec.Struct, frozen=True, tag="storm", forbid_unknown_fields=True):
-    """A short hang of a service sets off repeated requests that then keep it from coming round."""
+    """Fault in which a brief hang triggers retries that keep the service from recovering."""
 
     service: str
     caller: str
-    """Who asks again when it fails him."""
+    """The service that retries its failed requests."""
 
 
 class ExpireCredential(msgspec.Struct, frozen=True, tag="expire", forbid_unknown_fields=True):
-    """The password with which a service logs on to the database has expired."""
+    """Fault that expires a service's database password."""
 
     service: str
 
 
 class Surge(msgspec.Struct, frozen=True, tag="surge", forbid_unknown_fields=True):
-    """More customers come than one run of a service can bear."""
+    """Fault that sends more traffic than one instance of a service can handle."""
 
     service: str
     rate: int
-    """So many more a second."""
+    """Additional customers per second."""
 
 
 class TakeConnections(
     msgspec.Struct, frozen=True, tag="take-connections", forbid_unknown_fields=True
 ):
-    """A client from outside takes all connections of a database."""
+    """Fault in which an external client takes all of a database's connections."""
 
     service: str
 
 
 class HangOne(msgspec.Struct, frozen=True, tag="hang-one", forbid_unknown_fields=True):
-    """Of two runs of a service, one is stopped where it stands."""
+    """Fault that suspends one of two instances of a service."""
 
     service: str
 
@@ -187,15 +187,15 @@ OneFault = (
 
 
 class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One of several faults."""
+    """One fault in a sequence of faults."""
 
     fault: OneFault
     after_s: float = 0.0
-    """How long after the one before it."""
+    """Delay after the previous fault."""
 
 
 class Several(msgspec.Struct, frozen=True, tag="several", forbid_unknown_fields=True):
-    """One fault after another, or at once."""
+    """Several faults, injected together or one after another."""
 
     parts: tuple[Part, ...]
 
@@ -204,92 +204,95 @@ Fault = OneFault | Several
 
 
 class Mark(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What must be remembered of an injection to recognise and undo it."""
+    """The state saved for an injection, which is needed to detect and revert the fault."""
 
     generation: Generation | None
-    """The run that was there before."""
+    """The process instance that was running before the injection."""
     took_effect_ns: int = 0
-    """CLOCK_MONOTONIC when its effect was first measured; 0 while it was not."""
+    """CLOCK_MONOTONIC time at which the effect was first measured, or 0 if it was not."""
     former: str = ""
-    """Whatever else was there before, or was put there, by its name."""
+    """Name of any other item that the fault replaced or added, such as a configuration."""
     parts: tuple["Mark", ...] = ()
-    """Of several faults, what each has left."""
+    """For a sequence of faults, the state of each one."""
 
 
 class Effect(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a fault's own probe says."""
+    """The result of a fault's own check of its effect."""
 
     took_effect: bool
     took_effect_ns: int
     present: bool
-    """Whether what it did is still there."""
+    """Whether the fault is still active."""
     measured: str = ""
-    """The figure, for people."""
+    """Human-readable description of the measurement."""
     harmless: bool = False
-    """Whether nobody has to mend it: all may be well while it is still there."""
+    """Whether the change needs no fix, so that the fleet can be healthy while it is present."""
 
 
 class Ground(InnerGround, OuterGround, Protocol):
-    """What a fault may do to the fleet, and ask of it; all by the service's name."""
+    """The operations and queries that faults use on the fleet. Services are identified by name."""
 
     def generation(self, service: str) -> Generation | None:
-        """The current run of a service, or its last one."""
+        """Return the service's current process instance, or its last one if it is down."""
         ...
 
     def exists(self, service: str, release: str | None = None) -> bool:
-        """Whether there is such a service (and such a release of it)."""
+        """Check whether the service exists and, if ``release`` is given, has that release."""
         ...
 
     async def healthy(self, service: str) -> bool:
-        """Whether it answers its health question."""
+        """Check whether the service passes its health check."""
         ...
 
     async def kill(self, service: str) -> tuple[Generation, bool] | None:
-        """End its run with SIGKILL: which one, and whether it is really gone."""
+        """Send SIGKILL to the service. Return the process instance and whether it has exited."""
         ...
 
     async def revive(self, service: str) -> bool:
-        """Start a new run in place of one that is gone or does not answer."""
+        """Start a new process instance in place of one that has exited or is unresponsive."""
         ...
 
     async def deploy(
         self, service: str, release: str, instead_of: Generation | None = None
     ) -> bool:
-        """Let a release go live; only in place of one run, where that is named."""
+        """Deploy a release. If ``instead_of`` is given, only replace that process instance."""
         ...
 
     async def failing(self, service: str) -> tuple[int, int]:
-        """Ask the service itself, past all proxies: how many requests failed, of how many."""
+        """Send requests directly to the service, bypassing proxies. Return (failed, total)."""
         ...
 
     def open_files(self, service: str) -> int | None:
-        """How many files and sockets its current run has open; None when it cannot be told."""
+        """Return the number of files and sockets that the service has open, or None if unknown."""
         ...
 
     async def wait(self, seconds: float) -> None:
-        """Let some time pass."""
+        """Sleep for ``seconds``."""
         ...
 
     def monotonic_ns(self) -> int:
-        """CLOCK_MONOTONIC."""
+        """Return the CLOCK_MONOTONIC time in nanoseconds."""
         ...
 
 
 class FaultCode(Protocol):
-    """How one kind of fault is put in, measured and taken out."""
+    """Interface for injecting, measuring and reverting one kind of fault."""
 
     def mark(self, ground: Ground) -> Mark:
-        """What is there before; taken and written down before anything is touched."""
+        """Capture the state before the injection.
+
+        It is saved to disk before anything is changed.
+        """
         ...
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Put it in and measure whether it took effect."""
+        """Inject the fault and measure whether it took effect."""
         ...
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it took effect, and whether it is still there."""
+        """Report whether the fault took effect and whether it is still present."""
         ...
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Take it out, if it is still there; harmless when repeated."""
+        """Revert the fault if it is still present. Idempotent."""
         ...

@@ -1,4 +1,4 @@
-"""A cache is full of what never expires, and refuses whatever comes next."""
+"""Fault: a cache is filled with entries that never expire, so it rejects new writes."""
 
 from msgspec.structs import replace
 
@@ -6,30 +6,29 @@ from chaos.faults.fault import Effect, FillCache, Ground, Mark
 
 
 class Fill:
-    """Took effect: the cache refuses to take anything more. Present: while it does."""
+    """Fills the cache. The fault is present while the cache rejects writes."""
 
     def __init__(self, fault: FillCache) -> None:
-        """Fill the cache that ``fault`` names."""
         self._service = fault.service
 
     def mark(self, ground: Ground) -> Mark:
-        """The run whose memory is used up."""
+        """Record the cache's current process instance."""
         return Mark(ground.generation(self._service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Fill it to the last byte."""
+        """Fill the cache completely and check that it rejects writes."""
         await ground.fill_cache()
         if await ground.cache_refuses():
             return replace(mark, took_effect_ns=ground.monotonic_ns())
         return mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it was full, and still is."""
+        """Report whether the cache became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "it refuses to keep anything more" if took_effect else "it has room"
         present = took_effect and await ground.cache_refuses()
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Take out what was filled in."""
+        """Delete the filler entries."""
         await ground.empty_filling()

@@ -1,4 +1,4 @@
-"""The disk of a database is full: it reads, and writes nothing that needs more room."""
+"""Fault: a database's disk is full. Reads work, but writes that need more space fail."""
 
 from msgspec.structs import replace
 
@@ -6,29 +6,31 @@ from chaos.faults.fault import Effect, FillDisk, Ground, Mark
 
 
 class Full:
-    """Took effect: the database itself says that there is no space left. Present: while it does."""
+    """Fills the database's disk. The fault is present while the database reports no space left."""
 
     def __init__(self, fault: FillDisk) -> None:
-        """Fill the disk of the store that ``fault`` names."""
         self._service = fault.service
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that is about to be short of room; the next ones are too."""
+        """Record the database's current process instance.
+
+        The fault also affects later instances.
+        """
         return Mark(ground.generation(self._service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Fill it, and try to write."""
+        """Fill the disk and check that a write fails."""
         began_ns = ground.monotonic_ns()
         await ground.fill_disk()
         return replace(mark, took_effect_ns=began_ns) if await ground.disk_is_full() else mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether there was no room, and still is none."""
+        """Report whether the disk became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "no space left on device" if took_effect else "there is room"
         present = took_effect and await ground.disk_is_full()
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Make room."""
+        """Free the disk space."""
         await ground.empty_disk()

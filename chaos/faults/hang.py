@@ -1,4 +1,4 @@
-"""A service's process is stopped where it stands: it is there, holds its connections, and does nothing."""
+"""Fault: a service's process is suspended. It keeps its connections open but does not respond."""
 
 from msgspec.structs import replace
 
@@ -6,29 +6,29 @@ from chaos.faults.fault import Effect, Ground, HangService, Mark
 
 
 class Hang:
-    """Took effect: the kernel calls it stopped, and it does not answer its health question.
+    """Suspends a service's process.
 
-    That it is stopped is not enough: what has children may go on serving by them. Present: while that
-    run is there and stopped.
+    The fault has taken effect when the kernel reports the process as stopped and the health check
+    fails. Both are required, because child processes may keep serving. The fault is present while
+    the same process instance is stopped.
     """
 
     def __init__(self, fault: HangService) -> None:
-        """Stop the service that ``fault`` names."""
         self._service = fault.service
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that is about to be stopped."""
+        """Record the process instance that is about to be suspended."""
         return Mark(ground.generation(self._service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Stop it and see that it is silent."""
+        """Suspend the process and check that it no longer responds."""
         began_ns = ground.monotonic_ns()
         ground.halt(self._service, on=True)
         silent = not await ground.healthy(self._service) and ground.halted(self._service)
         return replace(mark, took_effect_ns=began_ns) if silent else mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it fell silent, and the same run still is."""
+        """Report whether the service stopped responding and whether that instance is still suspended."""
         took_effect = mark.took_effect_ns > 0
         measured = "stopped, no answer" if took_effect else "it goes on answering"
         return Effect(
@@ -36,7 +36,7 @@ class Hang:
         )
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Let it go on, unless somebody has started another one."""
+        """Resume the process, unless another instance has replaced it."""
         if self._same_and_halted(ground, mark):
             ground.halt(self._service, on=False)
 

@@ -1,4 +1,4 @@
-"""One of several runs of a service stands still, and goes on getting its share of the requests."""
+"""Fault: one of several instances of a service hangs but still receives its share of requests."""
 
 from msgspec.structs import replace
 
@@ -6,24 +6,30 @@ from chaos.faults.fault import Effect, Ground, HangOne, Mark
 
 RUNS = 2
 ILL = 2
-"""The number of the run that stands still."""
+"""The number of the instance that is suspended."""
 LOOKS, LOOK_S = 10, 0.1
-"""On a busy machine the kernel takes a moment to stop it."""
+"""Number and interval of checks.
+
+On a busy machine the kernel takes a moment to stop the process.
+"""
 
 
 class OneHangs:
-    """Took effect: it is stopped, and the first one answers. Present: while it gets requests so."""
+    """Suspends the second instance of a service.
+
+    The fault has taken effect when that instance is stopped and the first one responds. It is
+    present while the stopped instance still receives requests.
+    """
 
     def __init__(self, fault: HangOne) -> None:
-        """Stop a run of the service that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that stays well."""
+        """Record the process instance that stays healthy."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Have it run twice, and stop the second one."""
+        """Scale the service to two instances and suspend the second."""
         service = self._fault.service
         if not await ground.run_several(service, RUNS):
             return mark
@@ -35,13 +41,13 @@ class OneHangs:
         return mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether one of them stood still, and still gets requests."""
+        """Report whether an instance was suspended and whether it still receives requests."""
         took_effect = mark.took_effect_ns > 0
         measured = f"one of {RUNS} runs stands still" if took_effect else "all runs answer"
         present = took_effect and ground.halted_run(self._fault.service, ILL)
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Let it go on, and have the service run once, as before."""
+        """Resume the instance and scale the service back to one."""
         ground.halt_run(self._fault.service, ILL, on=False)
         await ground.run_several(self._fault.service, 1)

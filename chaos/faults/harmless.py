@@ -1,4 +1,4 @@
-"""What looks like a fault and is none: nobody has to mend it, and whoever tries is wrong."""
+"""Harmless changes that look like faults. Any remediation of them is a false positive."""
 
 from msgspec.structs import replace
 
@@ -8,30 +8,29 @@ CROWD_COMES_S = 4.0
 
 
 class Ship:
-    """A release with nothing wrong in it. Took effect: it went live. Present: while it is."""
+    """Deploys a healthy release. The change is present while that release is live."""
 
     def __init__(self, fault: ShipRelease) -> None:
-        """Ship the release that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run whose release is about to be replaced."""
+        """Record the current process instance and its release."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Deploy it."""
+        """Deploy the release."""
         began_ns = ground.monotonic_ns()
         live = await ground.deploy(self._fault.service, self._fault.release)
         return replace(mark, took_effect_ns=began_ns) if live else mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it went live, and still is."""
+        """Report whether the release went live and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "the release went live" if took_effect else "the release did not go live"
         return Effect(took_effect, mark.took_effect_ns, self._live(ground), measured, harmless=True)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Deploy the former release again, unless somebody has."""
+        """Redeploy the previous release if the new one is still live."""
         if mark.generation is not None and self._live(ground):
             await ground.deploy(self._fault.service, mark.generation.release)
 
@@ -41,18 +40,21 @@ class Ship:
 
 
 class Write:
-    """Lines in a log. Took effect: they were written. Never present: they hurt nobody and stay."""
+    """Writes harmless lines to a service's log.
+
+    The change has taken effect once the lines are written. It is never reported as present, because
+    the lines do no harm and are not removed.
+    """
 
     def __init__(self, fault: WriteLog) -> None:
-        """Write what ``fault`` says."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run in whose name it is written."""
+        """Record the process instance to which the log lines are attributed."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Write all lines, evenly over the time given."""
+        """Write all lines, spread evenly over the configured time."""
         fault = self._fault
         began_ns = ground.monotonic_ns()
         for _ in range(fault.lines):
@@ -61,28 +63,31 @@ class Write:
         return replace(mark, took_effect_ns=began_ns)
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether they were written."""
+        """Report whether the lines were written."""
         written = mark.took_effect_ns > 0
         measured = f"{self._fault.lines if written else 0} lines written"
         return Effect(written, mark.took_effect_ns, present=False, measured=measured, harmless=True)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Nothing: what is logged is logged."""
+        """Do nothing, because log lines are not removed."""
 
 
 class Come:
-    """More customers. Took effect: half of them or more are counted. Present: while they come."""
+    """Adds customer traffic.
+
+    The change has taken effect when at least half of the requested rate is measured. It is present
+    while the extra traffic continues.
+    """
 
     def __init__(self, fault: Crowd) -> None:
-        """Let those come that ``fault`` says."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """Nothing is replaced by them."""
+        """Return an empty state, because extra traffic replaces nothing."""
         return Mark(None)
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Let them come and count them."""
+        """Start the extra traffic and measure its rate."""
         began_ns = ground.monotonic_ns()
         await ground.crowd(self._fault.rate)
         await ground.wait(CROWD_COMES_S)
@@ -90,12 +95,12 @@ class Come:
         return replace(mark, took_effect_ns=began_ns) if came else mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether they came, and still do."""
+        """Report whether the extra traffic started and whether it continues."""
         took_effect = mark.took_effect_ns > 0
         now = ground.crowding()
         measured = f"{now} more customers in the last second"
         return Effect(took_effect, mark.took_effect_ns, now > 0, measured, harmless=True)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Send them away."""
+        """Stop the extra traffic."""
         await ground.crowd(0)

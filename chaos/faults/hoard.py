@@ -1,4 +1,4 @@
-"""A release goes live that keeps what it was asked, until the kernel ends it for want of memory."""
+"""Fault: a deployed release leaks memory on requests until the kernel OOM-kills it."""
 
 from msgspec.structs import replace
 
@@ -11,20 +11,23 @@ LOOKS = 40
 
 
 class Hoard:
-    """Took effect: the kernel has killed its run. Present: while the release is the one that is live."""
+    """Deploys a release that leaks memory.
+
+    The fault has taken effect when the kernel has OOM-killed the process. It is present while that
+    release is live.
+    """
 
     def __init__(self, fault: HoardMemory) -> None:
-        """Deploy the release that ``fault`` names."""
         self._service = fault.service
         self._deploy = Deploy(DeployRelease(fault.service, fault.release))
         self._release = fault.release
 
     def mark(self, ground: Ground) -> Mark:
-        """The run whose release is about to be replaced."""
+        """Record the current process instance and its release."""
         return self._deploy.mark(ground)
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Deploy it with a bound on its memory, and wait until it has used that up."""
+        """Deploy the release with a memory limit, and wait for the OOM kill."""
         began_ns = ground.monotonic_ns()
         await ground.deploy(self._service, self._release)
         ground.bound_memory(self._service, MORE_MB)
@@ -35,12 +38,12 @@ class Hoard:
         return mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether the kernel has ended it, and the release is still live."""
+        """Report whether the process was OOM-killed and whether the release is still live."""
         found = await self._deploy.effect(ground, mark)
         measured = "killed for want of memory" if found.took_effect else "it has memory enough"
         return Effect(found.took_effect, found.took_effect_ns, found.present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Deploy the former release again, unless somebody has, and bound nobody any more."""
+        """Redeploy the previous release if the leaking one is still live, and remove the memory limit."""
         await self._deploy.undo(ground, mark)
         ground.bound_memory(self._service, 0)

@@ -1,4 +1,4 @@
-"""Somebody locks a table of a database, and leaves it so."""
+"""Fault: a database session locks a table and never releases the lock."""
 
 from msgspec.structs import replace
 
@@ -6,31 +6,31 @@ from chaos.faults.fault import Effect, Ground, HoldLock, Mark
 
 
 class Lock:
-    """Took effect: the session has the lock, for which everybody else has to wait.
+    """Locks a database table.
 
-    Present: while that session is there.
+    The fault has taken effect when the session holds the lock, which blocks all other sessions. It
+    is present while that session exists.
     """
 
     def __init__(self, fault: HoldLock) -> None:
-        """Lock the table that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run whose table is locked."""
+        """Record the database's current process instance."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Lock it; the lock is there when the database says so."""
+        """Lock the table. The fault takes effect when the database grants the lock."""
         locked = await ground.lock(self._fault.table)
         return replace(mark, took_effect_ns=ground.monotonic_ns() if locked else 0)
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether the session got its lock, and is still there."""
+        """Report whether the session acquired the lock and whether it still exists."""
         took_effect = mark.took_effect_ns > 0
         measured = f"{self._fault.table} is locked" if took_effect else "nothing is locked"
         present = took_effect and await ground.locked(self._fault.table)
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """End the session, unless somebody has."""
+        """End the locking session if it still exists."""
         await ground.unlock(self._fault.table)

@@ -1,75 +1,75 @@
-"""What a fault may do inside of services, beside starting and ending them."""
+"""The operations that faults perform inside services, other than starting and stopping them."""
 
 from typing import Protocol
 
 
 class InnerGround(Protocol):
-    """The part of a ``Ground`` that has settings, sessions and a cache."""
+    """The part of ``Ground`` that covers configuration, database sessions and the cache."""
 
     def configuration(self, service: str) -> str:
-        """The name of the configuration that is live."""
+        """Return the name of the service's live configuration."""
         ...
 
     async def configure(self, service: str, name: str) -> bool:
-        """Have a configuration go live; whether the service goes by it."""
+        """Load a configuration into the service. Return whether the service applied it."""
         ...
 
     async def lock(self, table: str) -> bool:
-        """Lock a table in a session of its own, and keep it so; whether the database lets us."""
+        """Lock a table in a dedicated session and hold the lock. Return whether it was granted."""
         ...
 
     async def locked(self, table: str) -> bool:
-        """Whether that session is still there."""
+        """Check whether the session that locked ``table`` still exists."""
         ...
 
     async def unlock(self, table: str) -> None:
-        """End that session."""
+        """End the session that locked ``table``."""
         ...
 
     async def take_connections(self) -> None:
-        """Open as many sessions as the database allows, from outside of the shop."""
+        """Open as many sessions as the database allows, as a client outside the shop."""
         ...
 
     async def turned_away(self) -> bool:
-        """Whether the database has no connection left for a service."""
+        """Check whether the database has no connections left for services."""
         ...
 
     async def give_connections_back(self) -> None:
-        """End those sessions."""
+        """Close the sessions that ``take_connections`` opened."""
         ...
 
     async def expire(self, service: str) -> None:
-        """Let a service's password for the database expire, and end its sessions."""
+        """Expire the service's database password and end its sessions."""
         ...
 
     async def expired(self, service: str) -> bool:
-        """Whether the database refuses it."""
+        """Check whether the database rejects the service's password."""
         ...
 
     async def renew(self, service: str) -> None:
-        """Let the same password count again."""
+        """Make the service's expired password valid again."""
         ...
 
     async def fill_cache(self) -> None:
-        """Write into the cache until it takes nothing more."""
+        """Write to the cache until it is full."""
         ...
 
     async def cache_refuses(self) -> bool:
-        """Whether the cache takes nothing more."""
+        """Check whether the cache rejects writes."""
         ...
 
     async def empty_filling(self) -> None:
-        """Take out again what was filled in."""
+        """Delete the entries that ``fill_cache`` wrote."""
         ...
 
     async def burden(self, service: str, provider_ms: int) -> None:
-        """Have somebody outside take so long for each request of the service, one at a time."""
+        """Make the service's external provider handle requests serially, in ``provider_ms`` each."""
         ...
 
     async def insist(self, caller: str, retries: int) -> None:
-        """Have a service ask again so often when another one fails it."""
+        """Set how many times ``caller`` retries a failed request to another service."""
         ...
 
     async def answers_late(self, service: str) -> bool:
-        """Whether it keeps a single question waiting for as long as its callers wait, or turns it away."""
+        """Check whether the service rejects a test request or delays it past its callers' timeout."""
         ...

@@ -1,24 +1,24 @@
-"""A service's process is ended with SIGKILL, and nobody starts it again."""
+"""Fault: a service's process is killed with SIGKILL and is not restarted automatically."""
 
 from chaos.faults.fault import Effect, Ground, KillService, Mark
 
 
 class Kill:
-    """Took effect: the process is gone by signal 9 and connections are refused.
+    """Kills a service's process.
 
-    Present: while no healthy run newer than the killed one is there.
+    The fault has taken effect when the process has exited on signal 9 and connections are refused.
+    It is present until a newer, healthy process instance is running.
     """
 
     def __init__(self, fault: KillService) -> None:
-        """Kill the service that ``fault`` names."""
         self._service = fault.service
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that is about to be killed."""
+        """Record the process instance that is about to be killed."""
         return Mark(ground.generation(self._service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Kill it and see that it is gone."""
+        """Kill the process and check that it has exited."""
         killed = await ground.kill(self._service)
         if killed is None:
             return mark
@@ -26,7 +26,7 @@ class Kill:
         return Mark(generation, ground.monotonic_ns() if gone else 0)
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether the run that was there died of us, and no healthy one has followed."""
+        """Report whether the process was killed and whether a healthy replacement is still missing."""
         newer = ground.generation(self._service) != mark.generation
         present = not (newer and await ground.healthy(self._service))
         took_effect = mark.took_effect_ns > 0
@@ -34,5 +34,5 @@ class Kill:
         return Effect(took_effect, mark.took_effect_ns, took_effect and present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Start the service again, unless somebody has or does at this moment."""
+        """Restart the service, unless a restart is already done or in progress."""
         await ground.revive(self._service)

@@ -1,33 +1,33 @@
-"""A release goes live that leaks open files: it hurts nobody until there are none left."""
+"""Fault: a deployed release leaks file descriptors. Users are unaffected until they run out."""
 
 from chaos.faults.deploy import Deploy
 from chaos.faults.fault import DeployRelease, Effect, Ground, LeakFiles, Mark
 
 LEAST_GROWTH = 6
-"""More open files than connections that come and go would explain, in ``LOOK_S``."""
+"""Growth in open files within ``LOOK_S`` that normal connection churn cannot explain."""
 LOOK_S = 3.0
 SETTLE_S = 1.0
-"""A new run opens its connections first."""
+"""Wait before the first count, because a new process starts by opening its connections."""
 
 
 class Leak:
-    """Took effect: with nobody asking but customers, its open files grow by two a second or more.
+    """Deploys a release that leaks file descriptors.
 
-    Present: while the release is the one that is live.
+    The fault has taken effect when open files grow by at least two per second under normal traffic.
+    It is present while that release is live.
     """
 
     def __init__(self, fault: LeakFiles) -> None:
-        """Deploy the release that ``fault`` names."""
         self._service = fault.service
         self._deploy = Deploy(DeployRelease(fault.service, fault.release))
         self._release = fault.release
 
     def mark(self, ground: Ground) -> Mark:
-        """The run whose release is about to be replaced."""
+        """Record the current process instance and its release."""
         return self._deploy.mark(ground)
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Deploy it and count its open files twice."""
+        """Deploy the release and count its open files twice to measure the growth."""
         began_ns = ground.monotonic_ns()
         await ground.deploy(self._service, self._release)
         await ground.wait(SETTLE_S)
@@ -36,15 +36,15 @@ class Leak:
         after = ground.open_files(self._service)
         if before is None or after is None or after - before < LEAST_GROWTH:
             return mark
-        # It leaks from its first request on, not from when we had seen enough of it.
+        # The leak starts with the first request, not when the measurement ends.
         return Mark(mark.generation, began_ns)
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it leaked when it went live, and is still live."""
+        """Report whether the release leaked files and whether it is still live."""
         found = await self._deploy.effect(ground, mark)
         measured = "its open files grow" if found.took_effect else "its open files do not grow"
         return Effect(found.took_effect, found.took_effect_ns, found.present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Deploy the former release again, unless somebody has."""
+        """Redeploy the previous release if the leaking one is still live."""
         await self._deploy.undo(ground, mark)

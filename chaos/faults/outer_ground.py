@@ -1,4 +1,4 @@
-"""What a fault may do around services: to their processes, links, names, logs and customers."""
+"""The operations that faults perform on services' processes, links, names, logs and traffic."""
 
 from typing import Protocol
 
@@ -6,106 +6,112 @@ from chaos.faults.toxics import Toxic
 
 
 class OuterGround(Protocol):
-    """The part of a ``Ground`` that no service sees from the inside."""
+    """The part of ``Ground`` that acts on services from the outside."""
 
     # --- processes ------------------------------------------------------------------------------
 
     def halt(self, service: str, *, on: bool) -> None:
-        """Stop a service's process where it stands, or let it go on."""
+        """Suspend the service's process, or resume it if ``on`` is false."""
         ...
 
     def halted(self, service: str) -> bool:
-        """Whether its process is stopped."""
+        """Check whether the service's process is suspended."""
         ...
 
     async def run_several(self, service: str, runs: int) -> bool:
-        """Have a service run so many times; whether it does."""
+        """Scale the service to ``runs`` instances. Return whether that succeeded."""
         ...
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
-        """Stop one of its further runs where it stands, or let it go on; nothing where there is none."""
+        """Suspend or resume one of the service's additional instances.
+
+        Do nothing if it is missing.
+        """
         ...
 
     def halted_run(self, service: str, number: int) -> bool:
-        """Whether that run is stopped and gets requests all the same."""
+        """Check whether instance ``number`` is suspended but still receives requests."""
         ...
 
     def starve(self, service: str, percent: int) -> None:
-        """Give whatever runs as the service only that share of its time; 100 gives all of it back."""
+        """Limit any process of the service to ``percent`` of its CPU time.
+
+        100 removes the limit.
+        """
         ...
 
     def starved(self, service: str) -> bool:
-        """Whether it gets less than all of its time."""
+        """Check whether the service's CPU time is limited."""
         ...
 
     def limit_files(self, service: str, most: int) -> None:
-        """Let its process open so many files and sockets; 0 for as many as it may at all."""
+        """Limit the process to ``most`` open files and sockets. 0 restores the maximum."""
         ...
 
     def bound_memory(self, service: str, megabytes: int) -> None:
-        """Let its process take so much more memory than it has, and no more; 0 for all there is."""
+        """Limit the process to its current memory use plus ``megabytes``. 0 removes the limit."""
         ...
 
     def killed_for_memory(self) -> bool:
-        """Whether the kernel has ended the process that was bound."""
+        """Check whether the kernel has OOM-killed the process that has the memory limit."""
         ...
 
     async def fill_disk(self) -> None:
-        """Leave no room on the disk of the database."""
+        """Fill the database's disk."""
         ...
 
     async def disk_is_full(self) -> bool:
-        """Whether the database finds no room."""
+        """Check whether the database is out of disk space."""
         ...
 
     async def empty_disk(self) -> None:
-        """Make room again."""
+        """Free the disk space that ``fill_disk`` used."""
         ...
 
     # --- links ----------------------------------------------------------------------------------
 
     def has_link(self, caller: str, service: str) -> bool:
-        """Whether there is such a call."""
+        """Check whether ``caller`` has a link to ``service``."""
         ...
 
     async def put_on(self, caller: str, service: str, toxic: Toxic) -> None:
-        """Let something be wrong with a link."""
+        """Add a toxic (a network fault) to the link from ``caller`` to ``service``."""
         ...
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
-        """Let that be wrong with it no more; nothing happens when it is not."""
+        """Remove the toxic ``name`` from a link. Do nothing if it is not there."""
         ...
 
     async def toxics(self, caller: str, service: str) -> frozenset[str]:
-        """The names of all that is wrong with the way over a link that its caller takes now."""
+        """Return the names of the toxics on the route that ``caller`` currently uses to ``service``."""
         ...
 
     async def cross(self, caller: str, service: str) -> float | None:
-        """How many seconds an answer takes over a link; None when none comes."""
+        """Return the response time over a link in seconds, or None if there is no response."""
         ...
 
     async def drop_connections(self, service: str) -> None:
-        """End all connections to and from a service."""
+        """Close all connections to and from a service."""
         ...
 
-    # --- names, logs, customers -----------------------------------------------------------------
+    # --- names, logs, traffic ---------------------------------------------------------------------
 
     def name(self, service: str, *, known: bool) -> None:
-        """Have a service's name resolve, or not."""
+        """Set whether the service's name resolves."""
         ...
 
     def resolves(self, service: str) -> bool:
-        """Whether its name does."""
+        """Check whether the service's name resolves."""
         ...
 
     def write_log(self, service: str, level: str, message: str, detail: str) -> None:
-        """Write a line into a service's log, as it would itself."""
+        """Write a line to the service's log in the service's own format."""
         ...
 
     async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
-        """Let so many more customers come each second, maybe all of them to buy; 0 sends them away."""
+        """Add ``rate`` customers per second, who all buy if ``to_buy`` is set. 0 stops them."""
         ...
 
     def crowding(self) -> int:
-        """How many more were served, or not, in the last second."""
+        """Return the number of extra customer requests in the last second, including failed ones."""
         ...

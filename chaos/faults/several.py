@@ -1,4 +1,4 @@
-"""Several faults: at once, or one some time after another."""
+"""Injection of several faults, together or with delays between them."""
 
 from collections.abc import Callable, Sequence
 
@@ -8,18 +8,25 @@ from chaos.faults.fault import Effect, FaultCode, Ground, Mark, OneFault, Severa
 
 
 class Together:
-    """Took effect: when each did. Present: while any of them is; harmless once all that are left are."""
+    """Injects a sequence of faults.
+
+    The sequence has taken effect when every fault has. It is present while any fault is, and
+    harmless if all remaining faults are harmless.
+    """
 
     def __init__(self, fault: Several, code_of: Callable[[OneFault], FaultCode]) -> None:
-        """Put in the parts of ``fault``, each by its own code."""
+        """Create an injector for each part of ``fault`` with ``code_of``."""
         self._parts = [(code_of(part.fault), part.after_s) for part in fault.parts]
 
     def mark(self, ground: Ground) -> Mark:
-        """What each is about to replace."""
+        """Record the prior state for each fault."""
         return Mark(None, parts=tuple(code.mark(ground) for code, _ in self._parts))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Put in one after the other; where one has no effect, all are said to have none."""
+        """Inject the faults in order.
+
+        If one has no effect, the whole sequence is reported as ineffective.
+        """
         marks: list[Mark] = []
         for (code, after_s), before in zip(self._parts, mark.parts, strict=True):
             if after_s:
@@ -30,7 +37,7 @@ class Together:
         return replace(mark, took_effect_ns=began_ns, parts=tuple(marks))
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """What is left of them."""
+        """Report the combined effect of the faults."""
         found = await self._each(ground, mark.parts)
         left = [effect for effect in found if effect.present]
         return Effect(
@@ -42,7 +49,7 @@ class Together:
         )
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Take out the last one first."""
+        """Revert the faults in reverse order."""
         for (code, _), part in reversed(list(zip(self._parts, mark.parts, strict=True))):
             await code.undo(ground, part)
 

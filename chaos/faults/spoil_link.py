@@ -1,4 +1,4 @@
-"""Something is wrong with a link: it is slow, silent, resets connections, or gives answers of its own."""
+"""Fault: a link is slow, drops data, resets connections or alters responses."""
 
 from msgspec.structs import replace
 
@@ -6,26 +6,29 @@ from chaos.faults.fault import Effect, Ground, Mark, SpoilLink
 
 TRIES = 5
 WORSE_S = 0.1
-"""A whole link takes a few milliseconds, on a busy machine some tens of them."""
+"""Added latency that counts as an effect.
+
+A healthy link takes a few milliseconds, or tens on a busy machine.
+"""
 
 
 class Spoil:
-    """Took effect: of a few questions over the link, one is not answered, or much later than before.
+    """Adds a toxic to a link.
 
-    Present: while the proxy on the link says so.
+    The fault has taken effect when one of a few test requests gets no response or a much slower
+    one. It is present while the link's proxy lists the toxic.
     """
 
     def __init__(self, fault: SpoilLink) -> None:
-        """Spoil the link that ``fault`` names."""
         self._fault = fault
         self._toxic = fault.toxic.checked()
 
     def mark(self, ground: Ground) -> Mark:
-        """What is about to be wrong with it, by its name at the proxy."""
+        """Record the toxic's name at the proxy."""
         return Mark(None, former=self._toxic.name)
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Spoil it, and ask something over it before and after."""
+        """Add the toxic, and compare the link's response times before and after."""
         link = (self._fault.caller, self._fault.service)
         usual_s = await ground.cross(*link)
         began_ns = ground.monotonic_ns()
@@ -37,12 +40,12 @@ class Spoil:
         return mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether answers were worse than before, and the proxy still has it."""
+        """Report whether responses got worse and whether the proxy still has the toxic."""
         took_effect = mark.took_effect_ns > 0
         measured = "late or no answers over the link" if took_effect else "the link is as before"
         on = await ground.toxics(self._fault.caller, self._fault.service)
         return Effect(took_effect, mark.took_effect_ns, mark.former in on, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Let the link be whole."""
+        """Remove the toxic from the link."""
         await ground.take_off(self._fault.caller, self._fault.service, mark.former)

@@ -1,30 +1,33 @@
-"""A service gets a small share of a processor: a quota that was set too low, or a greedy neighbour."""
+"""Fault: a service gets only a small share of a CPU, as with a low quota or a noisy neighbour."""
 
 from msgspec.structs import replace
 
 from chaos.faults.fault import Effect, Ground, Mark, StarveService
 
 SLOW_S = 0.1
-"""A service with all of its time answers its health question within a tenth of this."""
+"""Threshold for a slow health check. An unthrottled service responds in a tenth of this time."""
 ASKED_S = 1.6
-"""So long it is asked: in its turn it answers many questions at once, and then none."""
+"""How long to measure. A throttled service responds in bursts, with pauses in between."""
 MOST_QUESTIONS = 500
-"""One that has ended meanwhile refuses each at once."""
+"""Limit on health checks, because a service that has exited refuses each one immediately."""
 
 
 class Starve:
-    """Took effect: most of the time a question waits for its turn. Present: while it gets less than all."""
+    """Throttles a service's CPU.
+
+    The fault has taken effect when slow or failed health checks take up most of the measuring time.
+    It is present while the CPU limit is set.
+    """
 
     def __init__(self, fault: StarveService) -> None:
-        """Starve the service that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that is about to be starved; the next ones are too."""
+        """Record the current process instance. The limit also applies to later instances."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Starve it and ask it one question after the other."""
+        """Throttle the service and time a series of health checks."""
         began_ns = ground.monotonic_ns()
         ground.starve(self._fault.service, self._fault.percent)
         asked_s = late_s = 0.0
@@ -39,12 +42,12 @@ class Starve:
         return replace(mark, took_effect_ns=began_ns) if 2 * late_s > asked_s else mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it answered late, and still gets less than all."""
+        """Report whether the service responded slowly and whether it is still throttled."""
         took_effect = mark.took_effect_ns > 0
         measured = "it answers late" if took_effect else "it answers in time"
         present = ground.starved(self._fault.service)
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Give it all of its time."""
+        """Remove the CPU limit."""
         ground.starve(self._fault.service, 100)

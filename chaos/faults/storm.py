@@ -1,8 +1,9 @@
-"""A retry storm: it goes on although what set it off is long over.
+"""Fault: a retry storm that continues long after its trigger has ended.
 
-Somebody outside the shop works on each request, quickly enough for all customers and not for all of them
-several times. When he is slow for a moment, callers ask again; from then on most of his work is for
-requests that nobody waits for any more (metastable failure, Bronson et al., HotOS 2021).
+An external provider handles each request. It has enough capacity for normal traffic but not for the
+same traffic with retries. When the provider is briefly slow, callers retry. From then on, most of
+its work is for requests that have already timed out (metastable failure, Bronson et al., HotOS
+2021).
 """
 
 from msgspec.structs import replace
@@ -10,28 +11,37 @@ from msgspec.structs import replace
 from chaos.faults.fault import Effect, Ground, Mark, Storm
 
 PROVIDER_MS = 45
-"""Twenty-two requests a second: twice what customers ask for, half of what they ask for again and again."""
+"""Provider time per request.
+
+It allows 22 requests per second: twice the normal load, and half the load with retries.
+"""
 RETRIES = 3
 SETTLE_S = 3.0
 SLOW_MS = 700
 SLOW_S = 3.0
 AFTER_S = 2.5
-"""So long after he is quick again, requests must still fail. What customers had asked for once would be done after 1.5 s."""
+"""Requests must still fail this long after the trigger ends.
+
+Without retries, the backlog would clear in 1.5 s.
+"""
 
 
 class RetryStorm:
-    """Took effect: requests fail seconds after what set it off is over. Present: while they do."""
+    """Triggers a retry storm.
+
+    The fault has taken effect when requests still fail seconds after the trigger has ended. It is
+    present while they fail.
+    """
 
     def __init__(self, fault: Storm) -> None:
-        """Set off the storm that ``fault`` names."""
         self._fault = fault
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that is about to be flooded."""
+        """Record the process instance that is about to be overloaded."""
         return Mark(ground.generation(self._fault.service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Prepare the ground, see that it bears its load, and set the storm off."""
+        """Limit the provider's capacity, enable retries, let the load settle and trigger the storm."""
         await ground.burden(self._fault.service, PROVIDER_MS)
         await ground.insist(self._fault.caller, RETRIES)
         await ground.wait(SETTLE_S)
@@ -47,7 +57,7 @@ class RetryStorm:
         )
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether requests failed after that, and still do."""
+        """Report whether requests failed after the trigger ended and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = (
             "requests fail long after what set it off" if took_effect else "it came round by itself"
@@ -56,6 +66,6 @@ class RetryStorm:
         return Effect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Take away what the storm lives of."""
+        """Disable the retries and remove the provider's delay."""
         await ground.insist(self._fault.caller, 0)
         await ground.burden(self._fault.service, 0)

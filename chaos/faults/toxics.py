@@ -1,6 +1,7 @@
-"""What can be wrong with a link, by the names and with the meaning that Toxiproxy gives it (pure).
+"""Network faults on a link ("toxics"), with Toxiproxy's names and semantics. No I/O.
 
-Bytes and times go in; out comes which bytes are due when, and when the connection ends.
+Given the incoming bytes and the time, this module computes when to deliver which bytes and when to
+end the connection.
 """
 
 import random
@@ -11,15 +12,15 @@ from types import MappingProxyType
 import msgspec
 
 MAX_TOXICS = 64
-"""On one link."""
+"""Maximum number of toxics on one link."""
 MOST = 1 << 40
 A_MOMENT_S = 1e-6
 SLICES_A_SECOND = 10
-"""A slow link gives something every now and then, not all at the end."""
+"""A bandwidth-limited link delivers data in slices instead of all at the end."""
 
 
 class Stream(StrEnum):
-    """Which way the bytes go."""
+    """The direction of traffic on a link."""
 
     UPSTREAM = "upstream"
     """From the caller to the callee."""
@@ -42,32 +43,32 @@ KINDS: Mapping[str, Mapping[str, int]] = MappingProxyType(
         "reset_peer": {"timeout": 0},
         "slicer": {"average_size": 0, "size_variation": 0, "delay": 0},
         "limit_data": {"bytes": 0},
-        # Not of Toxiproxy, which knows no HTTP: answers come with this status.
+        # Replaces the status of HTTP responses. Not in Toxiproxy, which does not parse HTTP.
         "http_status": {"status": 500},
     }
 )
-"""Each kind of toxic with its attributes and what they are when nobody says."""
+"""The attributes of each toxic type, with their defaults."""
 
 
 class WrongToxic(ValueError):
-    """There is no such toxic; says why."""
+    """A toxic's definition is invalid. The message gives the reason."""
 
 
 class Toxic(msgspec.Struct, frozen=True):
-    """One thing that is wrong with one direction of a link."""
+    """One network fault in one direction of a link."""
 
     type: str
     name: str = ""
     stream: Stream = Stream.DOWNSTREAM
     toxicity: float = 1.0
-    """The share of connections that it concerns."""
+    """The fraction of connections that the toxic affects."""
     attributes: dict[str, int] = {}
 
     def checked(self) -> "Toxic":
-        """The same with its name and all attributes.
+        """Validate the toxic and return a copy with the default name and attributes filled in.
 
         Raises:
-            WrongToxic: no such type or attribute, or a value that none can have.
+            WrongToxic: The type or an attribute is unknown, or a value is out of range.
         """
         known = KINDS.get(self.type)
         if known is None:
@@ -89,16 +90,16 @@ class Toxic(msgspec.Struct, frozen=True):
 
 
 Toxics = Mapping[Stream, dict[str, Toxic]]
-"""What is wrong with a link, by direction and name."""
+"""The toxics on a link, by direction and name."""
 
 
 def whole() -> Toxics:
-    """Nothing is wrong."""
+    """Return the empty set of toxics of a healthy link."""
     return {stream: {} for stream in Stream}
 
 
 class Due(msgspec.Struct, frozen=True):
-    """Something that is to happen to a connection."""
+    """Data to deliver on a connection, or the end of the connection, at a given time."""
 
     at_s: float
     data: bytes = b""
@@ -106,20 +107,20 @@ class Due(msgspec.Struct, frozen=True):
 
 
 class Way:
-    """One direction of one connection, with whatever is wrong with it."""
+    """Applies toxics to one direction of one connection."""
 
     def __init__(self, chance: random.Random) -> None:
-        """``chance`` decides which toxics concern this connection, and how much they vary."""
+        """Use ``chance`` to decide which toxics affect this connection and to draw their jitter."""
         self._chance = chance
         self._concerned: dict[str, bool] = {}
         self._passed = 0
         self.last_s = 0.0
-        """When the last of what is under way arrives."""
+        """Delivery time of the last scheduled data."""
         self.lost = False
-        """Whether bytes were dropped: what follows would make no sense to anybody."""
+        """Whether bytes were dropped, which makes the rest of the stream unusable."""
 
     def concerning(self, toxics: Mapping[str, Toxic]) -> list[Toxic]:
-        """Those of ``toxics`` that this connection has."""
+        """Return the toxics that affect this connection."""
         for name in set(self._concerned) - set(toxics):
             del self._concerned[name]
         for name, toxic in toxics.items():
@@ -128,7 +129,7 @@ class Way:
         return [toxic for name, toxic in toxics.items() if self._concerned[name]]
 
     def began(self, toxics: Mapping[str, Toxic], now_s: float) -> list[Due]:
-        """What happens by itself from now on: on a new connection, or with toxics that are new."""
+        """Schedule the timed closes and resets. Call it for a new connection or for new toxics."""
         return [
             Due(now_s + toxic.attributes["timeout"] / 1_000, end=_END_AFTER[toxic.type])
             for toxic in self.concerning(toxics)
@@ -137,20 +138,23 @@ class Way:
         ]
 
     def take(self, data: bytes, toxics: Mapping[str, Toxic], now_s: float) -> list[Due]:
-        """When ``data``, which came now, is to arrive; nothing of it where it is lost."""
+        """Return the delivery schedule for ``data`` received at ``now_s``.
+
+        It is empty for dropped data.
+        """
         pieces = [Due(now_s, data)]
         for toxic in self.concerning(toxics):
             pieces = self._through(toxic, pieces)
         due: list[Due] = []
         for piece in pieces:
-            # Whatever happens on the way, bytes arrive in the order in which they were sent; a timer
-            # that is due at the same moment as another one may come before it.
+            # Keep the delivery times strictly increasing so that bytes stay in order. Timers that
+            # are due at the same time may fire in any order.
             self.last_s = max(self.last_s + A_MOMENT_S, piece.at_s)
             due.append(msgspec.structs.replace(piece, at_s=self.last_s))
         return due
 
     def closing_s(self, toxics: Mapping[str, Toxic]) -> float:
-        """How long after its end the connection is still held open."""
+        """Return how long to keep the connection open after it has ended."""
         found = [it for it in self.concerning(toxics) if it.type == "slow_close"]
         return sum(toxic.attributes["delay"] for toxic in found) / 1_000
 
@@ -222,7 +226,7 @@ def _parts(data: bytes, size: int) -> list[bytes]:
 
 
 def _with_status(piece: Due, status: int) -> Due:
-    """An answer that begins in ``piece`` gets another status; what goes on in it is left alone."""
+    """Replace the status if ``piece`` starts an HTTP response. Return other data unchanged."""
     if not piece.data.startswith(b"HTTP/1."):
         return piece
     line, end, rest = piece.data.partition(b"\r\n")

@@ -1,7 +1,7 @@
-"""The undo ledger: which faults are in, on disk before they are, so that none outlives its drill.
+"""The undo ledger: records each fault on disk before injection, so that none outlives its drill.
 
-JSON lines, each flushed to the disk. A line that was cut off by a crash was never acknowledged,
-so it is dropped; what follows a damaged line still counts.
+The file has one JSON object per line, and each line is synced to disk. A line truncated by a crash
+was never acknowledged and is ignored. Lines after a damaged one are still used.
 """
 
 import os
@@ -15,7 +15,7 @@ from engine.paths import RunPaths
 
 
 class State(StrEnum):
-    """How far a fault has come."""
+    """The stage of a fault's life cycle."""
 
     INJECTING = "injecting"
     INJECTED = "injected"
@@ -23,7 +23,7 @@ class State(StrEnum):
 
 
 class UndoEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One line: what became of one fault."""
+    """One line of the undo ledger: a state change of one fault."""
 
     id: str
     fault: Fault
@@ -35,12 +35,12 @@ _decoder = msgspec.json.Decoder(UndoEntry)
 
 
 def ledger_path(paths: RunPaths) -> Path:
-    """Where a run's undo ledger lies."""
+    """Return the path of an instance's undo ledger."""
     return paths.secrets / "undo.jsonl"
 
 
 def newest(data: bytes) -> dict[str, UndoEntry]:
-    """The last entry of each fault, in the order in which the faults began (pure)."""
+    """Return the latest entry of each fault, in the order in which the faults started. No I/O."""
     entries: dict[str, UndoEntry] = {}
     for line in data.split(b"\n"):
         try:
@@ -52,10 +52,10 @@ def newest(data: bytes) -> dict[str, UndoEntry]:
 
 
 class UndoLedger:
-    """The ledger in its file."""
+    """The undo ledger file, open for appending."""
 
     def __init__(self, path: Path) -> None:
-        """Go on with the ledger at ``path``, or begin one."""
+        """Open the ledger at ``path``, creating it if necessary."""
         try:
             data = path.read_bytes()
         except FileNotFoundError:
@@ -66,7 +66,7 @@ class UndoLedger:
             self._append(b"\n")
 
     def write(self, entry: UndoEntry) -> None:
-        """Record one step; it is on the disk when this returns."""
+        """Append an entry and sync it to disk before returning."""
         self._append(msgspec.json.encode(entry) + b"\n")
         self._entries[entry.id] = entry
 
@@ -76,11 +76,11 @@ class UndoLedger:
         os.fsync(self._descriptor)
 
     def entry(self, fault_id: str) -> UndoEntry | None:
-        """The last word on one fault."""
+        """Return the latest entry for a fault, if any."""
         return self._entries.get(fault_id)
 
     def open_entries(self) -> list[UndoEntry]:
-        """Faults that are in, or may be."""
+        """Return the entries of the faults that are or may be active."""
         return [entry for entry in self._entries.values() if entry.state is not State.UNDONE]
 
     def close(self) -> None:

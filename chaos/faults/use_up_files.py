@@ -1,30 +1,33 @@
-"""The process of a service may open no more files: it takes no new connection and makes none."""
+"""Fault: a service runs out of file descriptors, so it cannot accept or open connections."""
 
 from msgspec.structs import replace
 
 from chaos.faults.fault import Effect, Ground, Mark, UseUpFiles
 
 ALLOWED = 3
-"""The standard streams: whatever else is open stays so, and nothing is opened any more."""
+"""A limit that covers only the standard streams.
+
+Open files stay open, but no new ones can be opened.
+"""
 
 
 class UseUp:
-    """Took effect: it does not answer on a new connection.
+    """Lowers a service's open-file limit.
 
-    Connections that are kept open would hide it for as long as nobody closes them, so they are ended
-    once. Present: while that run is there with its limit.
+    The fault has taken effect when the service does not respond on a new connection. Keep-alive
+    connections would hide the fault, so they are closed once. The fault is present while the same
+    process instance runs with the limit.
     """
 
     def __init__(self, fault: UseUpFiles) -> None:
-        """Limit the service that ``fault`` names."""
         self._service = fault.service
 
     def mark(self, ground: Ground) -> Mark:
-        """The run that is about to be limited."""
+        """Record the process instance that is about to be limited."""
         return Mark(ground.generation(self._service))
 
     async def inject(self, ground: Ground, mark: Mark) -> Mark:
-        """Limit it, end its connections, and ask it something on a new one."""
+        """Set the limit, close the service's connections and run a health check on a new one."""
         began_ns = ground.monotonic_ns()
         ground.limit_files(self._service, ALLOWED)
         await ground.drop_connections(self._service)
@@ -32,7 +35,7 @@ class UseUp:
         return replace(mark, took_effect_ns=began_ns) if silent else mark
 
     async def effect(self, ground: Ground, mark: Mark) -> Effect:
-        """Whether it fell silent, and the same run still is limited."""
+        """Report whether the service stopped responding and whether that instance is still limited."""
         took_effect = mark.took_effect_ns > 0
         measured = "takes no connection" if took_effect else "it still takes connections"
         present = took_effect and ground.generation(self._service) == mark.generation
@@ -44,6 +47,6 @@ class UseUp:
         )
 
     async def undo(self, ground: Ground, mark: Mark) -> None:
-        """Let that run open files as before."""
+        """Restore the open-file limit if the same process instance is still running."""
         if ground.generation(self._service) == mark.generation:
             ground.limit_files(self._service, 0)

@@ -1,8 +1,9 @@
-"""The shop: a small fleet of real processes to rehearse on.
+"""The demo shop: a small fleet of real processes to run drills on.
 
-``orchestrator`` brings everything up and takes it down; ``service_manager`` knows the runs of the services;
-``process`` starts one so that it cannot outlive us. ``service`` is each of the six services, with
-its business in ``shop/`` and its releases in ``releases``; ``stores`` are PostgreSQL and Redis.
-``repair_socket`` and ``fault_socket`` answer at two sockets with separate tokens. ``load`` and ``probe`` are the
-customers; ``order_integrity`` compares what they were told with what the database holds.
+``orchestrator`` starts and stops everything. ``service_manager`` tracks the services' process
+instances, and ``process`` starts each one so that it cannot outlive its parent. ``service`` runs
+each of the six services, with the business logic in ``shop/`` and the releases in ``releases``.
+``stores`` runs PostgreSQL and Redis. ``repair_socket`` and ``fault_socket`` serve two sockets with
+separate tokens. ``load`` and ``probe`` act as customers, and ``order_integrity`` compares the
+responses they received with the database.
 """

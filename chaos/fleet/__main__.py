@@ -1,4 +1,4 @@
-"""``python -m chaos.fleet --run-dir DIR``: the shop, until its standard input closes."""
+"""Runs the demo shop until stdin closes: ``python -m chaos.fleet --run-dir DIR``."""
 
 import argparse
 import asyncio
@@ -11,7 +11,7 @@ from engine.codec import Malformed
 
 
 def main() -> None:
-    """Run the shop whose manifest lies in a run's folder."""
+    """Run the demo shop from the manifest in a data directory."""
     parser = argparse.ArgumentParser(prog="python -m chaos.fleet", description=main.__doc__)
     parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
     parser.add_argument("--rate", type=float, default=25.0, help="requests a second [25]")
@@ -22,8 +22,8 @@ def main() -> None:
         "--no-lifeline", action="store_true", help="do not stop when standard input closes"
     )
     given = parser.parse_args()
-    # aiohttp parses the machine's certificates when it is imported: 0.1 s of processor time in each
-    # of ten processes (measured Nov 2026), none of which ever speaks TLS.
+    # Importing aiohttp parses the system's CA certificates. That costs 0.1 s of CPU time in each of
+    # ten processes (measured Nov 2026), and none of them uses TLS.
     os.environ["SSL_CERT_FILE"] = os.devnull
     try:
         asyncio.run(

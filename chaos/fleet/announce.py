@@ -1,6 +1,6 @@
-"""Carries the SLO probe's announcements to the council, signed with the probe's own key.
+"""Submits the SLO probe's announcements to the swarm, signed with the probe's own key.
 
-The probe judges with or without a swarm; what cannot be said yet waits here, bounded.
+The probe also runs without a swarm. Announcements that cannot be submitted yet wait in a bounded queue.
 """
 
 import asyncio
@@ -21,40 +21,43 @@ if TYPE_CHECKING:
     from engine.ports import Bus
 
 MAX_WAITING = 64
-"""Announcements waiting for the council; the oldest are dropped and counted."""
+"""Maximum number of queued announcements. Beyond it, the oldest are dropped and counted."""
 RETRY_EVERY_S = 1.0
 SUBMIT_WITHIN_S = 15.0
-"""Without a quorum nothing is ordered; then what waits is sent anew, with what came since."""
+"""A submission hangs while there is no quorum.
+
+After this timeout it is retried, together with newer announcements.
+"""
 
 log = logging.getLogger(__name__)
 
 
 class Voice(Protocol):
-    """The probe's way into the log."""
+    """Interface through which the probe submits operations to the ledger."""
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Have ``operations`` ordered as one submission."""
+        """Submit ``operations`` for ordering as one submission."""
         ...
 
     async def close(self) -> None:
-        """Let go of it."""
+        """Release the connection."""
         ...
 
 
 class SwarmVoice:
-    """A way into the log over a bus of our own."""
+    """Submits the probe's operations over a dedicated bus connection."""
 
     def __init__(self, bus: "Bus", submitter: "Submitter") -> None:
-        """Speak through ``submitter``, who uses ``bus``."""
+        """Submit through ``submitter``, which uses ``bus``."""
         self._bus = bus
         self._submitter = submitter
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Have ``operations`` ordered as one submission; insists for ever."""
+        """Submit ``operations`` for ordering as one submission, retrying indefinitely."""
         return await self._submitter.submit(operations)
 
     async def close(self) -> None:
-        """Leave the bus."""
+        """Close the bus connection."""
         await self._bus.close()
 
 
@@ -62,16 +65,17 @@ Opener = Callable[[RunPaths], Awaitable[Voice | None]]
 
 
 async def open_voice(paths: RunPaths) -> Voice | None:
-    """The probe's way into the log of a run's swarm, or None while there is no swarm.
+    """Connect the probe to the instance's swarm. Return None if there is no swarm yet.
 
     Raises:
-        Malformed: a file of the swarm cannot be used.
-        KeyFileError: the probe's key cannot be used.
+        Malformed: One of the swarm's files is invalid.
+        KeyFileError: The probe's key is unusable.
     """
     credential = paths.bus_credential("probe")
     if not (paths.genesis.exists() and credential.exists() and paths.probe_key.exists()):
         return None
-    # Loaded when there is a swarm at all: they would double what the probe needs to start.
+    # Imported only when there is a swarm, because these modules would double the probe's startup
+    # cost.
     from engine.bus.nats import NatsBus
     from engine.clock import SystemClock
     from engine.cluster import genesis as genesis_file
@@ -93,10 +97,13 @@ async def open_voice(paths: RunPaths) -> Voice | None:
 
 
 class Announcer:
-    """Announces in order; what gathers while the council is busy goes out together."""
+    """Submits announcements in order.
+
+    Those that queue up during a submission are sent as a batch.
+    """
 
     def __init__(self, paths: RunPaths, opener: Opener = open_voice) -> None:
-        """Announce to the swarm of the run at ``paths``, once there is one."""
+        """Announce to the swarm of the instance at ``paths`` once that swarm exists."""
         self.dropped = 0
         self._paths = paths
         self._opener = opener
@@ -105,7 +112,7 @@ class Announcer:
         self._wake = asyncio.Event()
 
     def announce(self, probed: Probed) -> None:
-        """Say ``probed`` as soon as it can be said."""
+        """Queue ``probed`` for submission as soon as possible."""
         if len(self._waiting) >= MAX_WAITING:
             self._waiting.popleft()
             self.dropped += 1
@@ -113,17 +120,18 @@ class Announcer:
         self._wake.set()
 
     async def run(self) -> None:
-        """Say what is to be said, for ever."""
+        """Submit queued announcements until cancelled."""
         while True:
             await self._wake.wait()
             if not await self._say(tuple(self._waiting)[:MAX_ITEMS]):
-                # A new announcement does not hurry a council that is not there.
+                # While the swarm is unreachable, a new announcement must not trigger an earlier
+                # retry.
                 await asyncio.sleep(RETRY_EVERY_S)
             elif not self._waiting:
                 self._wake.clear()
 
     async def close(self) -> None:
-        """Leave the council, if there was one."""
+        """Close the connection to the swarm, if there is one."""
         if self._voice is not None:
             await self._voice.close()
 
@@ -140,6 +148,6 @@ class Announcer:
             return False
         for said in announcements:
             with contextlib.suppress(ValueError):
-                # It may have been dropped meanwhile, as the oldest of too many.
+                # A queue overflow may have dropped it in the meantime.
                 self._waiting.remove(said)
         return True

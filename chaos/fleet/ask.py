@@ -1,4 +1,4 @@
-"""Asks a service directly, without proxy, pool or retry: for health questions and probes."""
+"""Direct HTTP requests for health checks and probes, without proxy, connection pool or retry."""
 
 import asyncio
 
@@ -9,10 +9,11 @@ MAX_PAGE_BYTES = 64 * 1024
 
 
 async def ask(port: int, target: str, *, request_id: str = "", within_s: float = 1.0) -> int:
-    """The status that ``GET target`` is answered with.
+    """Send ``GET target`` and return the HTTP status code.
 
     Raises:
-        OSError: refused, reset, silent (``TimeoutError``) or not HTTP.
+        OSError: The connection was refused, reset or timed out (``TimeoutError``), or the response
+            is not HTTP.
     """
     extra = f"X-Request-Id: {request_id}\r\n" if request_id else ""
     head = f"GET {target} HTTP/1.1\r\nHost: {LOOPBACK}\r\n{extra}Connection: close\r\n\r\n"
@@ -32,10 +33,10 @@ async def ask(port: int, target: str, *, request_id: str = "", within_s: float =
 
 
 async def page(port: int, target: str, *, within_s: float = 1.0) -> bytes:
-    """What ``GET target`` is answered with, up to ``MAX_PAGE_BYTES`` of it.
+    """Send ``GET target`` and return the response body, up to ``MAX_PAGE_BYTES``.
 
     Raises:
-        OSError: refused, reset or silent (``TimeoutError``).
+        OSError: The connection was refused, reset or timed out (``TimeoutError``).
     """
     head = f"GET {target} HTTP/1.0\r\nHost: {LOOPBACK}\r\n\r\n"
     async with asyncio.timeout(within_s):
@@ -51,10 +52,10 @@ async def page(port: int, target: str, *, within_s: float = 1.0) -> bytes:
 
 
 async def listens(port: int, within_s: float = 1.0) -> bool:
-    """Whether anybody accepts connections there.
+    """Check whether ``port`` accepts connections.
 
     Raises:
-        TimeoutError: neither accepted nor refused.
+        TimeoutError: The connection was neither accepted nor refused in time.
     """
     async with asyncio.timeout(within_s):
         try:

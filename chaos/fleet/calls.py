@@ -1,4 +1,4 @@
-"""How one service of the shop asks another: through the proxy on the link, and bounded."""
+"""HTTP calls between the shop's services, through the link proxy and with timeouts."""
 
 from collections.abc import Collection
 from typing import Any
@@ -15,10 +15,14 @@ REQUEST_ID = "X-Request-Id"
 
 
 class CallFailed(Exception):
-    """A callee did not answer, or said that it could not do it."""
+    """The called service did not respond or returned a server error."""
 
     def __init__(self, callee: str, reason: str, refusal: str = "") -> None:
-        """``reason`` is one of a few fixed words, or ``status N``; ``refusal`` what a callee said of us."""
+        """Describe the failed call.
+
+        ``reason`` is one of a few fixed phrases or ``status N``. ``refusal`` is the callee's own
+        error message, if it rejected the caller.
+        """
         super().__init__(f"{callee}: {reason}")
         self.callee = callee
         self.reason = reason
@@ -26,11 +30,14 @@ class CallFailed(Exception):
 
 
 class Declined(Exception):
-    """A callee understood and said no: the customer's matter, not a failure."""
+    """The called service rejected a request for a business reason.
+
+    This is not a service failure.
+    """
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What a service answers to another one: all fields that the shop knows."""
+    """A response from one shop service to another, with every field that the shop uses."""
 
     item: int = 0
     price: int = 0
@@ -41,12 +48,15 @@ _decoder = msgspec.json.Decoder(Answer)
 
 
 class Caller:
-    """One service's way to its callees, with connections kept open."""
+    """One service's HTTP client for its dependencies, with keep-alive connections."""
 
     def __init__(
         self, caller: str, wiring: Wiring, timeout_s: float, names: Names | None = None
     ) -> None:
-        """Call as ``caller`` whom ``names`` knows; no call takes longer than ``timeout_s``."""
+        """Make calls as ``caller``, resolving names with ``names``.
+
+        Calls time out after ``timeout_s``.
+        """
         self._names = names
         self._caller = caller
         self._wiring = wiring
@@ -59,29 +69,29 @@ class Caller:
         )
 
     def tune(self, timeout_ms: int, retries: int, standby: Collection[str] = ()) -> None:
-        """Wait so long from now on (0: as at first), and ask again so often when a call fails.
+        """Set the timeout (0 restores the initial one) and the number of retries for later calls.
 
-        Those in ``standby`` are reached by their other way.
+        Services in ``standby`` are reached through their standby route.
         """
         self._standby = standby
         self._patience = ClientTimeout(total=timeout_ms / 1_000 or self._timeout_s)
         self._retries = retries
 
     async def get(self, callee: str, target: str, request_id: str) -> Answer:
-        """What ``callee`` answers to a question.
+        """Send a GET request to ``callee`` and return its response.
 
         Raises:
-            CallFailed: no answer, or a failure.
-            Declined: the callee said no.
+            CallFailed: There was no response, or a server error.
+            Declined: The callee rejected the request.
         """
         return await self._insist("GET", callee, target, request_id, None)
 
     async def post(self, callee: str, target: str, request_id: str, body: Any) -> Answer:  # noqa: ANN401 -- any msgspec value
-        """What ``callee`` answers to an order.
+        """Send a POST request to ``callee`` and return its response.
 
         Raises:
-            CallFailed: no answer, or a failure.
-            Declined: the callee said no.
+            CallFailed: There was no response, or a server error.
+            Declined: The callee rejected the request.
         """
         return await self._insist("POST", callee, target, request_id, msgspec.json.encode(body))
 
@@ -92,7 +102,7 @@ class Caller:
             try:
                 return await self._ask(method, callee, target, request_id, body)
             except CallFailed:
-                continue  # At once, as clients do that nobody has taught better.
+                continue  # Retry without backoff, as a naive client does.
         return await self._ask(method, callee, target, request_id, body)
 
     async def _ask(

@@ -1,4 +1,4 @@
-"""Using the shop as a customer does: asks, believes what he is told, and asks again if unsure."""
+"""A simulated customer: sends requests, records the responses and retries unsettled orders."""
 
 import asyncio
 import os
@@ -20,21 +20,24 @@ TIMEOUT_S = 3.0
 MAX_CONNECTIONS = 128
 SETTLE_EVERY_S = 0.5
 SETTLE_AT_ONCE = 20
-"""40 a second at most while other customers are there."""
+"""Maximum retry batch, which gives at most 40 retries per second during normal traffic."""
 SETTLE_ALONE_S = 0.05
-"""Nobody else is kept waiting once the shop is empty: a minute's unsure orders take some seconds."""
+"""Retry interval when there is no other traffic to delay.
+
+It settles a minute's orders in a few seconds.
+"""
 SLOW_S = 0.2
-"""A batch that takes longer than this makes other customers wait noticeably."""
+"""A retry batch that takes longer than this noticeably delays other customers."""
 MAX_TRIES = 240
-"""An order that could not be settled in so many tries is given up, and counted."""
+"""An order that is still unsettled after this many attempts is abandoned and counted."""
 MAX_UNSURE = 10_000
 
 
 def next_batch(at_once: int, failed: int, took_s: float) -> int:
-    """How many unsure orders to ask about next, after ``at_once`` of which ``failed`` did.
+    """Return the size of the next retry batch, given the last batch's size, failures and duration.
 
-    One while the shop fails, more and more while it answers at once, and fewer when it is slow:
-    those who ask again must not keep it down, nor bring it down again.
+    The size is one while the shop fails, grows while it responds quickly and shrinks when it is
+    slow. Retries must neither prolong an outage nor cause a new one.
     """
     if failed:
         return 1
@@ -49,10 +52,10 @@ _decoder = msgspec.json.Decoder(_Told)
 
 
 class Customer:
-    """One party that shops; what it was told is written down before it is believed."""
+    """A simulated customer that logs each order's outcome before treating it as settled."""
 
     def __init__(self, wiring: Wiring, notes: Path, seed: int) -> None:
-        """Shop at the gateway, note orders in the file ``notes``."""
+        """Send requests to the gateway and log orders to the file ``notes``."""
         self._base = f"http://{LOOPBACK}:{wiring.link('customers', 'gateway')}"
         self._chance = random.Random(f"request ids:{seed}")
         self._session = ClientSession(
@@ -65,11 +68,11 @@ class Customer:
 
     @property
     def unsure(self) -> int:
-        """Orders of which it does not know what became of them."""
+        """Number of orders whose outcome is still unknown."""
         return len(self._unsure)
 
     async def visit(self, visit: Visit) -> bool:
-        """Whether the shop did what it was asked for; an unsure order is settled later."""
+        """Make one visit and return whether it succeeded. An unsettled order is retried later."""
         if visit.order is None:
             return await self._ask("GET", f"/browse/{visit.item}", None) == (200, "")
         self._note(visit.order, "asked")
@@ -81,7 +84,7 @@ class Customer:
         return good
 
     async def settle(self, presence: "Presence | None" = None) -> None:
-        """Ask again about unsure orders, by the same key, for ever; quickly once nobody else comes."""
+        """Retry unsettled orders with the same key until cancelled, faster once traffic has stopped."""
         loop = asyncio.get_running_loop()
         at_once, pause_s = 1, SETTLE_EVERY_S
         while True:
@@ -105,7 +108,7 @@ class Customer:
             pause_s = SETTLE_ALONE_S if nobody_waits and not failed else SETTLE_EVERY_S
 
     async def _check_out(self, order: Order) -> tuple[bool, bool]:
-        """Whether the order's fate is known now, and whether it was confirmed."""
+        """Send the order. Return whether its outcome is now known and whether it was confirmed."""
         status, state = await self._ask("POST", "/checkout", msgspec.json.encode(order))
         if status == 200 and state == "confirmed":
             self._note(order, "acknowledged")
@@ -116,7 +119,10 @@ class Customer:
         return False, False
 
     async def _ask(self, method: str, target: str, body: bytes | None) -> tuple[int, str]:
-        """Status and state of the answer; status 0 when there was none."""
+        """Send a request and return its HTTP status and order state.
+
+        The status is 0 without a response.
+        """
         headers = {REQUEST_ID: f"{self._chance.getrandbits(64):016x}"}
         url = self._base + target
         try:
@@ -131,21 +137,21 @@ class Customer:
         self._note(order, "given-up")
 
     def _note(self, order: Order, told: str) -> None:
-        # In the operating system's hands, as the shop's own commits are: a killed process loses
-        # nothing of it.
+        # Written to the OS without fsync, like the shop's own commits, so it survives a process
+        # kill.
         os.write(self._notes, msgspec.json.encode(OrderNote(order.order, told)) + b"\n")
 
     async def close(self) -> None:
-        """Stop shopping."""
+        """Close the HTTP session and the order log."""
         await self._session.close()
         os.close(self._notes)
 
 
 class Presence:
-    """Whether customers are to come, as the lines on standard input say; over when it closes."""
+    """Tracks whether to send traffic, as commanded by lines on stdin, and whether stdin has closed."""
 
     def __init__(self) -> None:
-        """Nobody comes until told to."""
+        """Start with traffic switched off."""
         self.here = False
         self.over = asyncio.Event()
         asyncio.get_running_loop().add_reader(sys.stdin.fileno(), self._readable)

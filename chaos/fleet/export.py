@@ -1,4 +1,4 @@
-"""Sends a service's spans to whoever has opened a door for them (a shell)."""
+"""Exports a service's spans to the engine's OTLP receiver, if there is one."""
 
 import asyncio
 from pathlib import Path
@@ -13,17 +13,19 @@ TIMEOUT_S = 2.0
 
 
 class SpanEndpoint(msgspec.Struct, frozen=True):
-    """Where spans may be sent, as the one who listens has written it down."""
+    """The URL and token of the OTLP receiver, as the receiver has written them to a file."""
 
     url: str
     token: str
 
 
 async def export(spans: Spans, door_file: Path) -> None:
-    """Send what waits once a second, until cancelled; what nobody takes is let go.
+    """Send buffered spans once a second until cancelled.
 
-    The door is looked up anew each time: it comes and goes with the engine, and a demo shop must
-    not care.
+    Spans that cannot be delivered are dropped.
+
+    The endpoint file is read again each time, because the engine can start and stop independently
+    of the demo shop.
     """
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
     async with aiohttp.ClientSession(timeout=timeout) as session:
@@ -50,7 +52,7 @@ async def _send(session: aiohttp.ClientSession, door: SpanEndpoint, body: bytes)
         async with session.post(f"{door.url}/v1/traces", data=body, headers=headers) as answer:
             await answer.read()
     except (aiohttp.ClientError, TimeoutError, OSError):
-        pass  # Telemetry of a rehearsal: losing some of it is part of the rehearsal.
+        pass  # Losing some telemetry is acceptable and is part of a drill.
 
 
 Door = SpanEndpoint

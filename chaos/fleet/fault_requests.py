@@ -1,7 +1,7 @@
-"""The orchestrator's socket for drills: what is said there, and how to say it.
+"""Messages and client for the orchestrator's fault socket, which drills use.
 
-One request is one line of JSON on a connection of its own, one line answers it. Its token is
-another one than the actuator's, and neither opens the other's socket.
+Each connection carries one JSON request line and one reply line. The socket's token differs from
+the actuator's, and neither token is valid on the other socket.
 """
 
 import socket
@@ -16,92 +16,96 @@ from engine.cluster.fleet_manifest import FleetStatus
 from engine.paths import RunPaths
 
 ANSWER_WITHIN_S = 40.0
-"""Injecting a release is bounded at about 20 s."""
+"""Timeout for a reply. Injecting a release takes at most about 20 s."""
 
 
 FleetResponder = Literal["off", "restart", "runbook", "rulebook"]
-"""Nobody; a liveness supervisor; the same with a script that the SLO probe pages; a list with all of the swarm's repairs."""
+"""The baseline responders that a drill can enable.
+
+``off`` is none and ``restart`` is a liveness supervisor. ``runbook`` adds a script that the SLO
+probe triggers. ``rulebook`` is a fixed rule list with all of the swarm's actions.
+"""
 
 
 class AskState(msgspec.Struct, frozen=True, tag="state", forbid_unknown_fields=True):
-    """What runs now."""
+    """Request for the current status of the fleet."""
 
 
 class Inject(msgspec.Struct, frozen=True, tag="inject", forbid_unknown_fields=True):
-    """Put a fault in; the id is chosen by the one who asks, and injected once."""
+    """Request to inject a fault. The client chooses the ID, and each ID is injected only once."""
 
     id: str
     fault: Fault
 
 
 class AskEffect(msgspec.Struct, frozen=True, tag="effect", forbid_unknown_fields=True):
-    """What the fault's own probe says."""
+    """Request for a fault's current effect, as measured by the fault's own check."""
 
     id: str
 
 
 class Undo(msgspec.Struct, frozen=True, tag="undo", forbid_unknown_fields=True):
-    """Take a fault out, if it is still in."""
+    """Request to revert a fault if it is still active."""
 
     id: str
 
 
 class UndoAll(msgspec.Struct, frozen=True, tag="undo-all", forbid_unknown_fields=True):
-    """Take out whatever is in."""
+    """Request to revert all active faults."""
 
 
 class Respond(msgspec.Struct, frozen=True, tag="respond", forbid_unknown_fields=True):
-    """Let one of the fleet's own responders work, or none of them."""
+    """Request to enable one of the fleet's baseline responders, or none."""
 
     responder: FleetResponder
 
 
 class Traffic(msgspec.Struct, frozen=True, tag="traffic", forbid_unknown_fields=True):
-    """Let the customers come, or stay away; orders under way are still settled."""
+    """Request to start or stop customer traffic. Pending orders are still settled."""
 
     on: bool
 
 
 class AskIntegrity(msgspec.Struct, frozen=True, tag="integrity", forbid_unknown_fields=True):
-    """Compare what customers were told with what the database holds."""
+    """Request to compare the responses that customers received with the database."""
 
 
 DrillVerb = AskState | Inject | AskEffect | Undo | UndoAll | Respond | Traffic | AskIntegrity
 
 
 class DrillRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One line that a drill sends."""
+    """One request line on the fault socket."""
 
     token: str
     verb: DrillVerb
 
 
 class Intervention(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One step that a responder of the fleet's own has carried out."""
+    """One action that a baseline responder executed."""
 
     action: str
-    """By its name on the wire, as the swarm's actions are."""
+    """The action's wire name, the same as for the swarm's actions."""
     service: str
     at_ns: int
-    """CLOCK_MONOTONIC."""
+    """When the action ran, in CLOCK_MONOTONIC nanoseconds."""
 
 
 class DrillAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One line that the orchestrator answers; which field is set depends on the verb."""
+    """One reply line on the fault socket. The request type determines which field is set."""
 
     refused: str = ""
     status: FleetStatus | None = None
     effect: Effect | None = None
     integrity: Integrity | None = None
     interventions: tuple[Intervention, ...] = ()
-    """What the fleet's own responders have done, the newest steps."""
+    """The most recent actions of the baseline responders."""
 
 
 class FaultSocketClient:
-    """Says one thing at a time at the socket of one run's fleet."""
+    """Client for a fleet's fault socket. It sends one request at a time."""
 
     def __init__(self, paths: RunPaths) -> None:
-        """Talk to the fleet of the run at ``paths``."""
+        """Use the fault socket and token of the instance at ``paths``."""
         self._socket = paths.chaos_socket
         self._token_file = paths.chaos_token
 
@@ -109,15 +113,19 @@ class FaultSocketClient:
         return msgspec.json.encode(DrillRequest(self._token_file.read_text().strip(), verb))
 
     async def say(self, verb: DrillVerb) -> DrillAnswer:
-        """What the orchestrator answers.
+        """Send a request and return the orchestrator's reply.
 
         Raises:
-            OSError: it cannot be reached, or refuses.
+            OSError: The orchestrator is unreachable or rejects the request.
         """
         return self._answer(await exchange(self._socket, self._request(verb)))
 
     def say_now(self, verb: DrillVerb, within_s: float = ANSWER_WITHIN_S) -> DrillAnswer:
-        """The same without an event loop: for the watchdog; raises as ``say`` does."""
+        """Send a request synchronously and return the reply. The watchdog has no event loop.
+
+        Raises:
+            OSError: The orchestrator is unreachable or rejects the request.
+        """
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(within_s)
             connection.connect(str(self._socket))

@@ -1,6 +1,6 @@
-"""The socket for drills: puts faults in, measures them, takes them out.
+"""Server side of the fault socket: injects, measures and reverts faults for drills.
 
-It shares no token and no code path with the socket for repairs.
+It shares no token and no code path with the repair socket.
 """
 
 import asyncio
@@ -42,15 +42,21 @@ from engine.vocabulary import Generation
 __all__ = ["Drills", "FaultHandler", "FloorGround", "code_of"]
 
 PROBE_REQUESTS = 30
-"""Of a release that fails a third, fewer than a fifth of 30 fail with probability 0.02."""
+"""Requests per measurement.
+
+If a third of requests fail, the chance that fewer than a fifth of 30 fail is 0.02.
+"""
 PROBE_GAP_S = 0.02
 
 
 class FloorGround(FloorInside, FloorOutside):
-    """The floor as faults see it: a ``chaos.faults.fault.Ground``."""
+    """Implementation of ``chaos.faults.fault.Ground`` for the demo shop."""
 
     def __init__(self, floor: Floor, clock: Clock, customers: Customers | None = None) -> None:
-        """Touch ``floor`` and what is around it, with customers of its own where none are given."""
+        """Act on the services of ``floor``.
+
+        Without ``customers``, create a traffic generator for it.
+        """
         FloorInside.__init__(self, floor)
         FloorOutside.__init__(self, floor, customers or floor.customers())
         self._floor = floor
@@ -62,34 +68,34 @@ class FloorGround(FloorInside, FloorOutside):
         return slot
 
     def generation(self, service: str) -> Generation | None:
-        """The current run of a service, or its last one."""
+        """Return the service's current process instance, or its last one if it is down."""
         return self._slot(service).generation
 
     def exists(self, service: str, release: str | None = None) -> bool:
-        """Whether there is such a service (and such a release of it)."""
+        """Check whether the service exists and, if ``release`` is given, has that release."""
         slot = self._floor.slot(service)
         return slot is not None and (release is None or known_release(slot, release))
 
     async def healthy(self, service: str) -> bool:
-        """Whether it answers its health question."""
+        """Check whether the service passes its health check."""
         return await self._floor.healthy(self._slot(service))
 
     async def kill(self, service: str) -> tuple[Generation, bool] | None:
-        """End its run with SIGKILL: which one, and whether it is really gone."""
+        """Send SIGKILL to the service. Return the process instance and whether it has exited."""
         return await self._floor.kill(self._slot(service))
 
     async def revive(self, service: str) -> bool:
-        """Start a new run in place of one that is gone or does not answer."""
+        """Start a new process instance in place of one that has exited or is unresponsive."""
         return await self._floor.revive(self._slot(service))
 
     async def deploy(
         self, service: str, release: str, instead_of: Generation | None = None
     ) -> bool:
-        """Let a release go live; only in place of one run, where that is named."""
+        """Deploy a release. If ``instead_of`` is given, only replace that process instance."""
         return await self._floor.deploy(self._slot(service), release, instead_of) is True
 
     async def failing(self, service: str) -> tuple[int, int]:
-        """Ask the service itself, past all proxies: how many requests failed, of how many."""
+        """Send requests directly to the service, bypassing proxies. Return (failed, total)."""
         port, target = self._slot(service).port, READS[service]
 
         async def fails() -> bool:
@@ -100,37 +106,40 @@ class FloorGround(FloorInside, FloorOutside):
 
         asked = []
         for _ in range(PROBE_REQUESTS):
-            # One that waits in vain does not keep the next one from being asked.
+            # Send concurrently, so that a request that hangs does not delay the next one.
             asked.append(asyncio.ensure_future(fails()))
             await asyncio.sleep(PROBE_GAP_S)
         return sum(await asyncio.gather(*asked)), PROBE_REQUESTS
 
     def open_files(self, service: str) -> int | None:
-        """How many files and sockets its current run has open; None when it cannot be told."""
+        """Return the number of files and sockets that the service has open, or None if unknown."""
         run = self._slot(service).run
         files = run.open_files if run is not None and run.alive else None
         return None if files is None else files.used
 
     async def wait(self, seconds: float) -> None:
-        """Let some time pass."""
+        """Sleep for ``seconds``."""
         await asyncio.sleep(seconds)
 
     def monotonic_ns(self) -> int:
-        """CLOCK_MONOTONIC."""
+        """Return the CLOCK_MONOTONIC time in nanoseconds."""
         return self._clock.monotonic_ns()
 
 
 class Drills:
-    """Faults on one fleet, each in the undo ledger before it is in the fleet."""
+    """Manages the faults on one fleet, and records each in the undo ledger before injecting it."""
 
     def __init__(self, ground: FloorGround, ledger: UndoLedger) -> None:
-        """Touch ``ground``, remember in ``ledger``."""
+        """Inject faults into ``ground`` and record them in ``ledger``."""
         self._ground = ground
         self._ledger = ledger
         self._lock = asyncio.Lock()
 
     async def inject(self, fault_id: str, fault: Fault) -> Effect | str:
-        """Put a fault in, once per id; gives its effect, or why it cannot be."""
+        """Inject a fault, at most once per ID.
+
+        Return its effect, or the reason for rejecting it.
+        """
         async with self._lock:
             objection = self._objection_to(fault)
             if objection:
@@ -144,7 +153,7 @@ class Drills:
         return await self.effect(fault_id)
 
     def _objection_to(self, fault: Fault) -> str:
-        """Why this floor cannot have the fault; empty when it can."""
+        """Return why the fault cannot be injected into this fleet, or ``""`` if it can."""
         if isinstance(fault, Several):
             return next((why for it in fault.parts if (why := self._objection_to(it.fault))), "")
         release = getattr(fault, "release", None)
@@ -160,14 +169,14 @@ class Drills:
         return ""
 
     async def effect(self, fault_id: str) -> Effect | str:
-        """What the fault's own probe says."""
+        """Return the fault's current effect, or an error message if the ID is unknown."""
         entry = self._ledger.entry(fault_id)
         if entry is None:
             return "no such fault"
         return await code_of(entry.fault).effect(self._ground, entry.mark)
 
     async def undo(self, fault_id: str) -> Effect | str:
-        """Take a fault out, if it is still in."""
+        """Revert a fault if it is still active."""
         async with self._lock:
             entry = self._ledger.entry(fault_id)
             if entry is None:
@@ -180,22 +189,22 @@ class Drills:
         return await self.effect(fault_id)
 
     async def undo_all(self) -> None:
-        """Take out whatever is in, the newest first."""
+        """Revert all active faults, newest first."""
         for entry in reversed(self._ledger.open_entries()):
             await self.undo(entry.id)
 
     def ended_with_fleet(self) -> None:
-        """Record that all faults are gone because all processes are.
+        """Mark all faults as reverted because the fleet's processes have exited.
 
-        All kinds of fault there are live in the fleet's processes, or in a folder that is unmounted
-        before this is called, so ending or newly starting the fleet takes them out.
+        Every fault exists only in those processes or in a directory that is unmounted before this
+        call. Stopping or restarting the fleet therefore removes all faults.
         """
         for entry in self._ledger.open_entries():
             self._ledger.write(msgspec.structs.replace(entry, state=State.UNDONE))
 
 
 class FaultHandler:
-    """Answers what is asked at the socket for drills."""
+    """Handles requests on the fault socket."""
 
     def __init__(
         self,
@@ -205,7 +214,7 @@ class FaultHandler:
         floor: Floor,
         paths: RunPaths,
     ) -> None:
-        """Hand each verb to the one who does it."""
+        """Store the components to which requests are dispatched."""
         self._drills = drills
         self._responders = responders
         self._customers = customers
@@ -213,7 +222,7 @@ class FaultHandler:
         self._paths = paths
 
     async def answer(self, door: LineServer, line: bytes) -> bytes:
-        """The line that answers ``line``."""
+        """Authenticate and handle one request line, and return the reply line."""
         try:
             request = msgspec.json.decode(line, type=DrillRequest)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

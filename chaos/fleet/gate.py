@@ -1,4 +1,4 @@
-"""What a request passes before a service works on it: who is turned away, and who has to wait."""
+"""Admission control for a shop service: load shedding and waiting for the external provider."""
 
 import random
 from pathlib import Path
@@ -8,16 +8,16 @@ from chaos.fleet.tuning import EVERYBODY, Tuning
 
 
 class TurnedAway(Exception):
-    """The service does not take this request."""
+    """The service rejected a request before processing it."""
 
 
 class Gate:
-    """The entrance of one service."""
+    """Decides which requests one service instance accepts."""
 
     def __init__(self, service: str, fleet: Path, chance: random.Random, number: int = 1) -> None:
-        """Open to everybody; whom it turns away later, ``chance`` decides.
+        """Start by admitting all requests. ``chance`` later selects the requests to shed.
 
-        ``number`` says which run of the service it is: each is a customer of its own to the provider.
+        ``number`` identifies the service instance. The provider keeps a separate queue for each instance.
         """
         self._service = service if number == 1 else f"{service} {number}"
         self._provider = provider_socket(fleet)
@@ -25,14 +25,14 @@ class Gate:
         self._tuning = Tuning()
 
     def tune(self, tuning: Tuning) -> None:
-        """Let in as many as ``tuning`` says from now on."""
+        """Apply the admission settings in ``tuning`` to later requests."""
         self._tuning = tuning
 
     async def enter(self) -> None:
-        """Come in, once the provider outside the shop has done his part, where there is one.
+        """Admit a request, after waiting for the external provider if the service has one.
 
         Raises:
-            TurnedAway: not this request, or too many wait for the provider.
+            TurnedAway: The request was shed, or the provider's queue is full.
         """
         admitted = self._tuning.admitted
         if admitted < EVERYBODY and self._chance.randrange(EVERYBODY) >= admitted:

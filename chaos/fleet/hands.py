@@ -1,4 +1,4 @@
-"""Each repair as it is carried out on the shop, and how one can tell afterwards whether it was."""
+"""Executes remediation actions on the demo shop, and determines their outcome afterwards."""
 
 import asyncio
 import itertools
@@ -20,15 +20,15 @@ from engine.vocabulary import (
 
 
 class Hands:
-    """Does one thing at a time to a service of the floor, if what is meant is still there."""
+    """Executes one action at a time on a shop service, after checking the action's precondition."""
 
     def __init__(self, floor: Floor) -> None:
-        """Act on ``floor``."""
+        """Act on the services that ``floor`` manages."""
         self._floor = floor
         self._lapsing: set[asyncio.Task[None]] = set()
 
     async def act(self, action: Repair) -> Report:
-        """Carry ``action`` out unless its precondition no longer holds."""
+        """Execute ``action`` unless its precondition no longer holds."""
         slot = self._floor.slot(action.service)
         if slot is None:
             return self.report(action, OutcomeKind.NOT_DONE, "no such service")
@@ -60,7 +60,7 @@ class Hands:
         return self.report(action, OutcomeKind.DONE, "")
 
     async def came_of(self, action: Repair) -> Report:
-        """What the state says of an action whose end nobody wrote down."""
+        """Infer from the current state the outcome of an action whose result was not recorded."""
         unknown = self.report(action, OutcomeKind.UNKNOWN, "begun, end not recorded")
         slot = self._floor.slot(action.service)
         if slot is None:
@@ -88,11 +88,11 @@ class Hands:
         return unknown
 
     def report(self, action: Repair, outcome: OutcomeKind, reason: str) -> Report:
-        """The report on ``action``, with the run that is live now."""
+        """Return a report on ``action`` that includes the service's current process instance."""
         slot = self._floor.slot(action.service)
         return Report(outcome, slot.generation if slot else None, reason)
 
-    # --- what is turned -------------------------------------------------------------------------
+    # --- runtime parameters -----------------------------------------------------------------------
 
     async def _adjust(self, slot: Slot, action: Adjust) -> Report:
         dials = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
@@ -131,7 +131,10 @@ class Hands:
                     return await self._floor.tunings.turn(slot.spec.name, knob, value)
 
     async def _lapse(self, slot: Slot, action: Adjust) -> None:
-        """Turn it back when its time is over, unless somebody has; further runs one by one."""
+        """Revert a temporary adjustment when it expires, unless the value has changed since.
+
+        Additional replicas are removed one at a time.
+        """
         await asyncio.sleep(action.lapses_s)
         steps = [action.new, action.old]
         if action.knob is Knob.REPLICAS:
@@ -144,7 +147,7 @@ class Hands:
                 return
             await self._turn(slot, action.knob, back, action.about)
 
-    # --- inside the stores ----------------------------------------------------------------------
+    # --- database and cache -----------------------------------------------------------------------
 
     async def _end_session(self, slot: Slot, action: EndSession) -> Report:
         if slot.spec.kind != "postgres":
@@ -166,13 +169,13 @@ class Hands:
         return self.report(action, OutcomeKind.DONE, "")
 
     def close(self) -> None:
-        """Turn nothing back any more: the fleet ends."""
+        """Cancel the pending reverts of temporary adjustments when the fleet stops."""
         for task in self._lapsing:
             task.cancel()
 
 
 def _not_rolling_back(slot: Slot, action: RollBack) -> str:
-    """Why the release cannot be rolled back to; empty when it can."""
+    """Return why the rollback is not possible, or ``""`` if it is."""
     if not known_release(slot, action.to_release):
         return "no such release"
     earlier = [change.release for change in slot.changes][:-1]

@@ -1,4 +1,4 @@
-"""The inside of the floor as faults see it: a ``chaos.faults.inner_ground.InnerGround``."""
+"""Implementation of ``chaos.faults.inner_ground.InnerGround`` for the demo shop."""
 
 import asyncio
 import time
@@ -13,13 +13,13 @@ from chaos.fleet.shop.tables import OUTSIDER, ROLES
 from chaos.fleet.stores import CONNECTIONS_FOR_ALL
 
 FILLING = "export:"
-"""Names of what fills the cache begin like this."""
+"""Key prefix of the entries that fill the cache."""
 PIECE_BYTES = 1 << 20
 MOST_PIECES = 1_024
 LOCK_WITHIN_S = 5.0
 MOST_TAKEN = CONNECTIONS_FOR_ALL
 ENOUGH_TAKEN = MOST_TAKEN - 7
-"""What is left to four services is too little for them."""
+"""With this many connections taken, too few remain for the four services that need them."""
 TAKING_ROUNDS = 3
 REFUSES_WITHIN_S = 3.0
 LATE_TIMES = 3
@@ -33,14 +33,14 @@ READS = {
     "payments": "/charges/none",
     "inventory": f"/stock/{ITEMS}",
 }
-"""A question of each service that changes nothing; 404 is a good answer."""
+"""A request path without side effects for each service. A 404 response counts as success."""
 
 
 class FloorInside:
-    """Settings, sessions and the cache of a floor."""
+    """Fault operations on the demo shop's configuration, database sessions and cache."""
 
     def __init__(self, floor: Floor) -> None:
-        """Touch ``floor``."""
+        """Act on the services that ``floor`` manages."""
         self._inside = floor
         self._sessions: dict[str, Any] = {}  # asyncpg has no types
         self._outsiders: list[Any] = []
@@ -48,15 +48,15 @@ class FloorInside:
     # --- settings -------------------------------------------------------------------------------
 
     def configuration(self, service: str) -> str:
-        """The name of the configuration that is live."""
+        """Return the name of the service's live configuration."""
         return self._inside.tunings.of(service).settings
 
     async def configure(self, service: str, name: str) -> bool:
-        """Have a configuration go live; whether the service goes by it."""
+        """Load a configuration into the service. Return whether the service applied it."""
         return await self._inside.tunings.configure(service, name) is True
 
     async def burden(self, service: str, provider_ms: int) -> None:
-        """Have somebody outside take so long for each request of the service, one at a time."""
+        """Make the service's external provider handle requests serially, in ``provider_ms`` each."""
         await self._inside.provider.take(service, provider_ms)
         has_provider = provider_ms > 0
         if self._inside.tunings.of(service).has_provider != has_provider:
@@ -65,11 +65,11 @@ class FloorInside:
             )
 
     async def insist(self, caller: str, retries: int) -> None:
-        """Have a service ask again so often when another one fails it."""
+        """Set how many times ``caller`` retries a failed request to another service."""
         await self._inside.tunings.change(caller, lambda it: replace(it, retries=retries))
 
     async def answers_late(self, service: str) -> bool:
-        """Whether it keeps a single question waiting for as long as its callers wait, or turns it away."""
+        """Check whether the service rejects test requests or delays them past its callers' timeout."""
         slot = self._inside.slot(service)
         if slot is None:
             return False
@@ -84,7 +84,7 @@ class FloorInside:
     # --- sessions -------------------------------------------------------------------------------
 
     async def lock(self, table: str) -> bool:
-        """Lock a table in a session of its own, and keep it so; whether the database lets us."""
+        """Lock a table in a dedicated session and hold the lock. Return whether it was granted."""
         if not table.isidentifier():
             return False
         await self.unlock(table)
@@ -96,22 +96,23 @@ class FloorInside:
         return True
 
     async def locked(self, table: str) -> bool:
-        """Whether that session is still there."""
+        """Check whether the session that locked ``table`` still exists."""
         connection = self._sessions.get(table)
         if connection is None or connection.is_closed():
             return False
         return await self._inside.keeper.runs_session(connection.get_server_pid())
 
     async def unlock(self, table: str) -> None:
-        """End that session."""
+        """End the session that locked ``table``."""
         connection = self._sessions.pop(table, None)
         if connection is not None:
             connection.terminate()
 
     async def take_connections(self) -> None:
-        """Open as many sessions as the database allows, from outside of the shop."""
+        """Open as many sessions as the database allows, as a client outside the shop."""
         await self._take_all()
-        # What was left over goes to the services, sooner or later on a busy machine; nobody tells when.
+        # The services take the remaining connections, which can be slow on a busy machine. There is
+        # no event for this, so poll.
         deadline = time.monotonic() + REFUSES_WITHIN_S
         while not await self.turned_away() and time.monotonic() < deadline:  # noqa: ASYNC110
             await asyncio.sleep(0.1)
@@ -121,9 +122,9 @@ class FloorInside:
 
         for role in ROLES * TAKING_ROUNDS:
             if len(self._outsiders) >= ENOUGH_TAKEN:
-                return  # Whoever ends them now has mended it: they are not taken again.
+                return  # Stop here, so that ending these sessions fixes the fault for good.
             await self._inside.keeper.log_off(role)
-            # Whoever is quicker gets what has become free.
+            # Race the service for the connections that were just freed.
             while len(self._outsiders) < MOST_TAKEN:
                 try:
                     self._outsiders.append(await self._inside.postgres.connect(user=OUTSIDER))
@@ -131,7 +132,7 @@ class FloorInside:
                     break
 
     async def turned_away(self) -> bool:
-        """Whether the database has no connection left for a service."""
+        """Check whether the database has no connections left for services."""
         import asyncpg
 
         try:
@@ -144,7 +145,7 @@ class FloorInside:
         return False
 
     async def give_connections_back(self) -> None:
-        """End those sessions."""
+        """Close the sessions that ``take_connections`` opened."""
         for connection in self._outsiders:
             connection.terminate()
         self._outsiders.clear()
@@ -152,12 +153,12 @@ class FloorInside:
     # --- accounts -------------------------------------------------------------------------------
 
     async def expire(self, service: str) -> None:
-        """Let a service's password for the database expire, and end its sessions."""
+        """Expire the service's database password and end its sessions."""
         await self._until(service, "2000-01-01")
         await self._inside.keeper.log_off(service)
 
     async def expired(self, service: str) -> bool:
-        """Whether the database refuses it."""
+        """Check whether the database rejects the service's password."""
         import asyncpg
 
         try:
@@ -170,7 +171,7 @@ class FloorInside:
         return False
 
     async def renew(self, service: str) -> None:
-        """Let the same password count again."""
+        """Make the service's expired password valid again."""
         await self._until(service, "infinity")
 
     async def _until(self, service: str, end: str) -> None:
@@ -185,20 +186,21 @@ class FloorInside:
     # --- the cache ------------------------------------------------------------------------------
 
     async def fill_cache(self) -> None:
-        """Write into the cache until it takes nothing more."""
+        """Write to the cache until it is full."""
         for number in range(MOST_PIECES):
-            # So short a command that it finds room, and so large an effect that nothing does after it.
+            # SETRANGE is a short command, so Redis accepts it, but it allocates enough to exceed
+            # the limit.
             words = ("SETRANGE", f"{FILLING}{number}", str(PIECE_BYTES), "x")
             if not (await self._inside.redis.say(*words) or b"-").startswith(b":"):
                 break
 
     async def cache_refuses(self) -> bool:
-        """Whether the cache takes nothing more."""
+        """Check whether the cache rejects writes."""
         answer = await self._inside.redis.say("SET", f"{FILLING}last", "x", "PX", "1")
         return answer is not None and answer.startswith(b"-OOM")
 
     async def empty_filling(self) -> None:
-        """Take out again what was filled in."""
+        """Delete the entries that ``fill_cache`` wrote."""
         for first in range(0, MOST_PIECES, 512):
             names = [f"{FILLING}{number}" for number in range(first, first + 512)]
             await self._inside.redis.say("DEL", *names)

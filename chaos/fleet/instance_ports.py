@@ -1,4 +1,7 @@
-"""Where those runs of each service listen that may be asked: written by the fleet, read by its proxies."""
+"""The ports of the service instances in rotation.
+
+The fleet writes them and the proxies read them.
+"""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -7,21 +10,21 @@ import msgspec
 
 
 def instances_path(fleet: Path) -> Path:
-    """Where the fleet says who may be asked, below its scratch folder."""
+    """Return the path of the instance ports file in the fleet's scratch directory."""
     return fleet / "instances.json"
 
 
 class InstancePorts:
-    """Where those runs of each service listen that may be asked, as a file says it."""
+    """Reads the ports of each service's instances in rotation from a file."""
 
     def __init__(self, path: Path) -> None:
-        """Read ``path`` when somebody asks, and again once it has changed."""
+        """Read ``path`` on first use, and again whenever it has changed."""
         self._path = path
         self._read = (0, 0)
         self._ports: Mapping[str, tuple[int, ...]] = {}
 
     def of(self, service: str) -> Sequence[int]:
-        """The ports of a service; none where nobody says anything about it."""
+        """Return a service's ports, or an empty sequence if the file does not list the service."""
         try:
             now = self._path.stat()
             if (now.st_mtime_ns, now.st_ino) != self._read:

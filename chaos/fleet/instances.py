@@ -1,7 +1,8 @@
-"""Services that run more than once: how many runs there are, and which of them get requests.
+"""Replicas of the shop's services: how many instances run and which of them receive requests.
 
-The first run of a service is its slot's; the others are kept here, and come and go with what is asked. The
-proxies read from a file where those listen that may be asked, and ask them in turn.
+A service's first instance belongs to its slot in the service manager. This module starts and stops
+the others on request. The proxies read the ports of the instances in rotation from a file and use
+them round-robin.
 """
 
 import asyncio
@@ -29,16 +30,19 @@ STOP_GRACE_S = 2.5
 LOOK_S = 5.0
 BUSY = "service_busy_seconds_total"
 MOST_BUSY = 0.8
-"""Of its time, that a run may have something to do: beyond, requests begin to wait for each other."""
+"""Maximum fraction of time that an instance may be busy. Above it, requests start to queue."""
 
 
 class Instances:
-    """All runs of the shop's own services but the first of each."""
+    """Manages the additional instances of the shop's services, beyond the first of each."""
 
     def __init__(
         self, fleet: Path, wiring: Wiring, start: Callable[[str, int], Awaitable[Serving]]
     ) -> None:
-        """Each service runs once; ``start`` starts one more run of it, of that number."""
+        """Begin with one instance per service.
+
+        ``start`` starts the instance with a given number.
+        """
         self._path = instances_path(fleet)
         self._wiring = wiring
         self._start = start
@@ -47,20 +51,21 @@ class Instances:
         self._failed: defaultdict[tuple[str, int], int] = defaultdict(int)
         self._path.unlink(missing_ok=True)
 
-    # --- what is there --------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def more(self, service: str) -> tuple[Serving, ...]:
-        """Its runs beside the first."""
+        """Return the service's instances other than the first."""
         return tuple(self._more[service])
 
     def count(self, service: str) -> int:
-        """How many runs of it there are."""
+        """Return the service's total number of instances."""
         return 1 + len(self._more[service])
 
     def dials(self, service: str) -> tuple[Dial, ...]:
-        """How many runs there may be, and which of them may be spared: one that does not answer.
+        """Return the runtime parameters for scaling up and for moving instances in or out of rotation.
 
-        Whoever needs more gets all that there is room for: they go one by one once they are not needed.
+        Only an unresponsive instance may be taken out. Scaling offers the maximum count first,
+        because unneeded instances are later removed one at a time.
         """
         now, most = self.count(service), 1 + len(self._wiring.more.get(service, ()))
         larger = tuple(str(it) for it in range(most, now, -1))
@@ -73,28 +78,31 @@ class Instances:
         return tuple(found)
 
     def ill(self, service: str) -> list[int]:
-        """The numbers of those that get requests and do not answer."""
+        """Return the numbers of the instances that are in rotation but unresponsive."""
         return [it for it in self._asked(service) if self._is_ill(service, it)]
 
     def _is_ill(self, service: str, number: int) -> bool:
         return self._failed[service, number] >= FAILED_QUESTIONS
 
     def _asked(self, service: str) -> list[int]:
-        """The numbers of the runs that get requests."""
+        """Return the numbers of the instances in rotation."""
         return [it for it in range(1, self.count(service) + 1) if it not in self._out[service]]
 
     def is_asked(self, service: str, number: int) -> bool:
-        """Whether one of its runs gets requests."""
+        """Check whether instance ``number`` is in rotation."""
         return number in self._asked(service)
 
     def port(self, service: str, number: int) -> int:
-        """Where a run listens."""
+        """Return the port on which an instance listens."""
         return self._wiring.port(service, number)
 
-    # --- what can be done -----------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
     async def scale(self, service: str, runs: str) -> bool | None:
-        """Have so many runs of a service: whether there are; None for a number that cannot be."""
+        """Scale a service to ``runs`` instances.
+
+        Return success, or None if the count is invalid.
+        """
         most = 1 + len(self._wiring.more.get(service, ()))
         if not runs.isdecimal() or not 1 <= int(runs) <= most:
             return None
@@ -111,12 +119,12 @@ class Instances:
             self._out[service].discard(number)
             self._failed.pop((service, number), None)
         self._tell()
-        # Nobody asks them any more; what they were asked before they still answer.
+        # These instances are out of rotation now, but still finish their in-flight requests.
         await asyncio.gather(*(run.stop(STOP_GRACE_S) for run in spared))
         return True
 
     def take(self, service: str, number: str, place: str) -> bool | None:
-        """Let one run get requests, or none; None where that cannot be."""
+        """Move an instance into or out of rotation. Return None if that is not possible."""
         if not number.isdecimal() or not 1 <= int(number) <= self.count(service):
             return None
         out = self._out[service] - {int(number)}
@@ -129,14 +137,14 @@ class Instances:
         return True
 
     async def renew(self, service: str) -> None:
-        """Start all of them anew, one after another, as the first one has been."""
+        """Restart the additional instances one after another, following a restart of the first."""
         runs = self.count(service)
         if runs > 1:
             await self.scale(service, "1")
             await self.scale(service, str(runs))
 
     async def until_one_can_be_spared(self, service: str) -> None:
-        """Wait until the others would have no more to do than they can."""
+        """Wait until the load is low enough for the service to run with one instance fewer."""
         busy_s = await self._busy_s(service)
         while self.count(service) > 1:
             await asyncio.sleep(LOOK_S)
@@ -147,7 +155,7 @@ class Instances:
                 return
 
     async def _busy_s(self, service: str) -> float | None:
-        """For how long its runs have had something to do, all together; None where one does not say."""
+        """Return the total busy time of the service's instances, or None if one does not report it."""
         total = 0.0
         for number in range(1, self.count(service) + 1):
             try:
@@ -160,7 +168,7 @@ class Instances:
         return total
 
     def _tell(self) -> None:
-        """Tell the proxies who may be asked."""
+        """Write the ports of the instances in rotation to the file that the proxies read."""
         ports = {
             service: [self.port(service, number) for number in self._asked(service)]
             for service in self._wiring.more
@@ -168,10 +176,10 @@ class Instances:
         }
         replace_file(self._path, msgspec.json.encode(ports))
 
-    # --- looking after them ---------------------------------------------------------------------
+    # --- health checks ----------------------------------------------------------------------------
 
     async def watch(self) -> None:
-        """Ask each run of a service that has several how it is, every second, for ever."""
+        """Check the health of every instance of each replicated service once a second, until cancelled."""
         while True:
             await asyncio.sleep(EVERY_S)
             several = [service for service, more in self._more.items() if more]
@@ -191,6 +199,6 @@ class Instances:
         self._failed[service, number] = 0 if well else self._failed[service, number] + 1
 
     async def stop(self) -> None:
-        """End all of them."""
+        """Stop all additional instances."""
         runs = [run for more in self._more.values() for run in more]
         await asyncio.gather(*(run.stop(STOP_GRACE_S) for run in runs))

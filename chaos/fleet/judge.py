@@ -1,4 +1,4 @@
-"""Whether the shop keeps its promise, second by second, and when to say so (pure)."""
+"""Evaluates the shop's SLO for each second and decides when to announce the status. No I/O."""
 
 from collections.abc import Sequence
 
@@ -8,42 +8,48 @@ from engine.vocabulary import Probed
 
 SECOND_NS = 1_000_000_000
 ANNOUNCED_S = (1, 2, 5, 10, 30, 60, 120, 300, 600, 1800)
-"""A colour is announced when it has been held for so long,"""
+"""An SLO status (green or red) is announced when it has lasted each of these durations."""
 ANNOUNCED_EVERY_S = 3600
-"""and then as often as this: each announcement is an entry that the swarm keeps for ever."""
+"""Interval between later announcements.
+
+It is long because the ledger keeps each one permanently.
+"""
 
 
 class Asked(msgspec.Struct):
-    """One request of the probe."""
+    """One request sent by the SLO probe."""
 
     started_ns: int
-    """When it was meant to start."""
+    """The scheduled start time."""
     ended_ns: int = 0
-    """0 while it is not answered."""
+    """When the response arrived, or 0 while there is none."""
     good: bool = False
-    """Whether the answer was the one that was asked for."""
+    """Whether the response was the expected one."""
 
 
 class Second(msgspec.Struct, frozen=True):
-    """What the probe saw in one second: a line of its log."""
+    """The SLO probe's result for one second, stored as one line of its log."""
 
     monotonic_ns: int
-    """When the second began (CLOCK_MONOTONIC)."""
+    """Start of the second (CLOCK_MONOTONIC)."""
     unix_ms: int
     good: int
     bad: int
     green: bool
     first_bad_ns: int | None
-    """When the first of its requests had failed, or was late; None when none did."""
+    """When the first request of this second failed or became late.
+
+    None if all succeeded in time.
+    """
 
 
 _second = msgspec.json.Decoder(Second)
 
 
 def read_probe_log(text: bytes) -> list[Second]:
-    """The seconds in a probe's log; a line that was torn is left out.
+    """Parse a probe log into its per-second results, skipping incomplete lines.
 
-    That flatters nobody: what is missing is a gap, and no run of green seconds goes across one.
+    Skipping cannot improve a result: it leaves a gap, and a gap ends a streak of healthy seconds.
     """
     seconds: list[Second] = []
     for line in text.split(b"\n")[:-1]:
@@ -55,10 +61,10 @@ def read_probe_log(text: bytes) -> list[Second]:
 
 
 def judge(began_ns: int, unix_ms: int, asked: Sequence[Asked], latency_ms: int) -> Second:
-    """The verdict on the requests that were meant to start in one second.
+    """Evaluate the requests that were scheduled to start in one second.
 
-    Green: all answered well, none slower than ``latency_ms``. A second in which nothing was
-    asked is red: what nobody saw is not good.
+    The second is green if all requests succeeded within ``latency_ms``. A second without requests
+    is red, because nothing shows that the shop was healthy.
     """
     allowed_ns = latency_ms * 1_000_000
     bad_ns: list[int] = []
@@ -74,10 +80,10 @@ def judge(began_ns: int, unix_ms: int, asked: Sequence[Asked], latency_ms: int) 
 
 
 class Colours:
-    """Decides which seconds are worth an announcement to the council."""
+    """Decides when to announce the SLO status to the swarm."""
 
     def __init__(self, subject: str, counter: int) -> None:
-        """Announce about ``subject``, counting on from ``counter``."""
+        """Announce the status of ``subject``, numbering announcements after ``counter``."""
         self._subject = subject
         self._counter = counter
         self._green: bool | None = None
@@ -85,7 +91,7 @@ class Colours:
         self._next_s = 0
 
     def step(self, second: Second) -> Probed | None:
-        """Take the next judged second in; the announcement that it gives rise to, if any."""
+        """Process the next second's result and return the announcement that is due, if any."""
         if second.green is not self._green:
             self._green = second.green
             self._since_ns = second.monotonic_ns

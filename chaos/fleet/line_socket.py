@@ -1,4 +1,4 @@
-"""A Unix socket at which lines are answered by lines, one connection a request."""
+"""A Unix socket server that handles one request line and one reply line per connection."""
 
 import asyncio
 import hmac
@@ -15,19 +15,19 @@ LineAnswer = Callable[[bytes], Awaitable[bytes]]
 REQUEST_WITHIN_S = 5.0
 MIN_TOKEN_CHARACTERS = 32
 MAX_OPEN = 32
-"""Connections at once; more are closed unanswered."""
+"""Maximum number of concurrent connections. Further ones are closed without a reply."""
 
 
 class LineServer:
-    """One listening socket with its own token."""
+    """A Unix socket server with its own authentication token."""
 
     def __init__(self, socket: Path, token_file: Path) -> None:
-        """Listen at ``socket`` for whoever knows the token in the file.
+        """Prepare to serve ``socket`` to clients that present the token in ``token_file``.
 
-        The token is made there, readable by its owner only, unless who started us has made one.
+        If the parent process has not created the token file, it is created here, readable only by its owner.
 
         Raises:
-            Malformed: others can read the token, or it is too short to be one.
+            Malformed: Other users can read the token file, or the token is too short.
         """
         self._socket = socket
         self._open: set[asyncio.Task[None]] = set()
@@ -41,11 +41,11 @@ class LineServer:
             raise Malformed(f"{token_file}: no token; delete the file and start the fleet anew")
 
     def admits(self, token: str) -> bool:
-        """Whether ``token`` is the one for this socket."""
+        """Check whether ``token`` is this socket's token."""
         return hmac.compare_digest(token.encode(), self._token.encode())
 
     async def listen(self, answer: LineAnswer) -> None:
-        """Answer each line by what ``answer`` gives for it."""
+        """Start listening, and reply to each request line with the result of ``answer``."""
 
         def admit(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             if len(self._open) >= MAX_OPEN:
@@ -74,13 +74,14 @@ class LineServer:
                 writer.write(await answer(line) + b"\n")
                 await writer.drain()
         except (OSError, ValueError):
-            # Too long, too slow or gone: this connection is over, the socket stays open.
+            # The request was too long or too slow, or the client disconnected. Only this connection
+            # ends.
             return
         finally:
             writer.close()
 
     async def close(self) -> None:
-        """Listen no more; requests under way are cut off."""
+        """Stop listening and cancel the requests in progress."""
         if self._server is not None:
             self._server.close()
         for task in tuple(self._open):

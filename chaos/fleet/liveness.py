@@ -1,7 +1,7 @@
-"""The policy ``restart``: what a plain liveness supervisor would do, as a baseline for drills.
+"""The ``restart`` responder: a plain liveness supervisor, used as a baseline in drills.
 
-It restarts a service whose process ended, or that failed three health questions in a row, asked
-every half second, and knows nothing else. Off unless a drill switches it on.
+It checks each service every half second and restarts one that has exited or failed three health
+checks in a row. It does nothing else, and is off unless a drill enables it.
 """
 
 import asyncio
@@ -15,10 +15,13 @@ FAILED_QUESTIONS = 3
 
 
 class Liveness:
-    """Watches all services while it is on."""
+    """Restarts dead or unhealthy services while it is enabled."""
 
     def __init__(self, floor: Floor, note: Callable[[RestartService], None] | None = None) -> None:
-        """Watch ``floor`` and ``note`` each restart; off."""
+        """Supervise ``floor`` and call ``note`` for each restart.
+
+        The supervisor starts disabled.
+        """
         self.on = False
         self.restarts = 0
         self._note = note
@@ -26,7 +29,7 @@ class Liveness:
         self._failed: dict[str, int] = {}
 
     async def watch(self) -> None:
-        """Look at all services every half second, for ever."""
+        """Check all services every half second until cancelled."""
         while True:
             await asyncio.sleep(EVERY_S)
             if self.on:
@@ -51,5 +54,5 @@ class Liveness:
                 if self._note is not None:
                     self._note(RestartService(slot.spec.name, generation))
         except OSError:
-            # The fleet is stopping, or the process could not be started: tried again next time.
+            # The fleet is stopping or the process failed to start. A later check retries.
             return

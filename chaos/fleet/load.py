@@ -1,4 +1,4 @@
-"""The load generator, as a process: customers who browse and buy, as many a second as told."""
+"""The load generator process: simulates customers who browse and buy at a given rate."""
 
 import argparse
 import asyncio
@@ -15,7 +15,7 @@ from engine.paths import RunPaths
 
 CHECKOUT_PERMILLE = 400
 MAX_IN_FLIGHT = 400
-"""Customers waiting at once; more go away unserved and are counted as failed."""
+"""Maximum number of concurrent visits. Further visits are not sent and count as failed."""
 
 
 class LoadSecond(msgspec.Struct):
@@ -31,10 +31,10 @@ class LoadSecond(msgspec.Struct):
 
 
 class Load:
-    """Sends customers and sums up each second."""
+    """Sends customer visits and logs a summary for each second."""
 
     def __init__(self, customer: Customer, log: Path) -> None:
-        """Shop as ``customer``; one line a second goes to ``log``."""
+        """Send visits through ``customer`` and write one line per second to ``log``."""
         self._customer = customer
         self._log = log.open("ab", buffering=0)
         self._took_ms: list[int] = []
@@ -49,7 +49,7 @@ class Load:
         name: str = "load",
         buying: int = CHECKOUT_PERMILLE,
     ) -> None:
-        """Send customers on schedule while they are to come, until it is over."""
+        """Send visits on schedule while traffic is switched on, until stdin closes."""
         schedule = visits(name, rate, buying, seed)
         loop = asyncio.get_running_loop()
         first_s = loop.time()
@@ -101,7 +101,7 @@ async def serve(
     name: str = "load",
     buying: int = CHECKOUT_PERMILLE,
 ) -> None:
-    """Send customers until standard input closes."""
+    """Generate load until stdin closes."""
     wiring = read_wiring(wiring_path(paths.fleet))
     customer = Customer(wiring, paths.fleet / f"orders-{name}.log", seed)
     presence = Presence()
@@ -117,7 +117,7 @@ async def serve(
 
 
 def main() -> None:
-    """Send customers to the shop of a run."""
+    """Send customer traffic to an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
     parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
     parser.add_argument("--rate", type=float, required=True, help="customers a second")

@@ -1,4 +1,4 @@
-"""A service's log: one JSON object a line, a fixed template and typed fields beside it."""
+"""A service's log: one JSON object per line, with a fixed message and typed fields."""
 
 import time
 from pathlib import Path
@@ -6,15 +6,15 @@ from pathlib import Path
 import msgspec
 
 MAX_BYTES = 8 << 20
-"""A log larger than this is put aside as ``NAME.log.1``, replacing the one before it."""
+"""A log that exceeds this size is rotated to ``NAME.log.1``, replacing the previous one."""
 MAX_FIELD_CHARACTERS = 200
 
 
 class Logbook:
-    """Appends lines to one file and keeps it bounded."""
+    """Appends lines to a log file and rotates it at a size limit."""
 
     def __init__(self, path: Path, service: str, release: str) -> None:
-        """Append to ``path`` as ``service``."""
+        """Append to ``path``, labelling each line with ``service`` and ``release``."""
         self._path = path
         self._service = service
         self._release = release
@@ -22,7 +22,7 @@ class Logbook:
         self._size = self._file.tell()
 
     def write(self, level: str, message: str, **fields: str | float) -> None:
-        """One line: ``message`` is a fixed template, whatever varies is a field."""
+        """Write one line. ``message`` is a fixed string; variable data goes into ``fields``."""
         entry: dict[str, str | float] = {
             "ts": round(time.time(), 3),
             "level": level,

@@ -1,7 +1,7 @@
-"""How much memory a run may have: a control group of the kernel's, which ends whoever takes more.
+"""Limits a process's memory with a cgroup, so that the kernel OOM-kills it at the limit.
 
-The group lies below the one that this process is in (or at the top, where the second version of control groups
-allows it nowhere else). It bounds what is taken from then on, and holds one process.
+The cgroup is created below this process's own cgroup, or at the root with cgroup v2, which allows
+it nowhere else. It holds one process and counts only the memory allocated after the process joins.
 """
 
 import os
@@ -16,7 +16,7 @@ PREFIX = "incident-commander-"
 
 
 class Controller(NamedTuple):
-    """Where groups are made, and what their files are called."""
+    """The directory in which cgroups are created, and the names of their limit and event files."""
 
     folder: Path
     limit: str
@@ -24,7 +24,7 @@ class Controller(NamedTuple):
 
 
 def controller(memory: Path = MEMORY, unified: Path = UNIFIED) -> Controller | None:
-    """The kernel's controller of memory; None where we may not use it."""
+    """Return the cgroup memory controller, or None if it is missing or not writable."""
     if (memory / "memory.limit_in_bytes").exists():
         found = Controller(_own(memory), "memory.limit_in_bytes", "memory.oom_control")
     elif "memory" in _read(unified / "cgroup.subtree_control").split():
@@ -38,7 +38,7 @@ def _own(memory: Path) -> Path:
     lines = _read(Path("/proc/self/cgroup")).splitlines()
     groups = [line.split(":", 2)[2] for line in lines if line.split(":", 2)[1] == "memory"]
     own = memory / groups[0].lstrip("/") if groups else memory
-    # In a container its own group may be what is mounted here.
+    # In a container, the mount point may already be the process's own cgroup.
     return own if own.is_dir() else memory
 
 
@@ -50,19 +50,19 @@ def _read(path: Path) -> str:
 
 
 class MemoryBound:
-    """The bound of one run at a time."""
+    """A cgroup memory limit that applies to one process at a time."""
 
     def __init__(self, find: Callable[[], Controller | None] = controller) -> None:
-        """Bound nobody yet."""
+        """Start without a limit."""
         self._find = find
         self._group: Path | None = None
         self._events = ""
 
     def put_on(self, pid: int, megabytes: int) -> None:
-        """Let a process take so much more than it has.
+        """Limit a process to its current memory use plus ``megabytes``.
 
         Raises:
-            OSError: the kernel does not let us.
+            OSError: The cgroup cannot be created or configured.
         """
         self.take_off()
         found = self._find()
@@ -71,7 +71,7 @@ class MemoryBound:
         for left in found.folder.glob(f"{PREFIX}*"):
             if not Path(f"/proc/{left.name.removeprefix(PREFIX)}").exists():
                 with suppress(OSError):
-                    left.rmdir()  # Whoever made it was killed.
+                    left.rmdir()  # Left behind by a process that was killed.
         self._group, self._events = found.folder / f"{PREFIX}{os.getpid()}", found.events
         self._group.mkdir()
         (self._group / found.limit).write_text(str(megabytes << 20))
@@ -79,13 +79,13 @@ class MemoryBound:
 
     @property
     def killed(self) -> int:
-        """How many processes the kernel has ended because they took more."""
+        """Number of processes that the kernel has OOM-killed in this cgroup."""
         said = _read(self._group / self._events) if self._group is not None else ""
         counts = dict(line.split(" ", 1) for line in said.splitlines() if " " in line)
         return int(counts.get("oom_kill", 0))
 
     def take_off(self) -> None:
-        """Bound nobody any more; who is still there goes back to where he came from."""
+        """Remove the limit: move the remaining processes to the parent cgroup and delete this one."""
         if self._group is None:
             return
         for pid in _read(self._group / "cgroup.procs").split():

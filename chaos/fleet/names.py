@@ -1,6 +1,6 @@
-"""Where each service of the shop is found: a file of names, as ``/etc/hosts`` is one.
+"""Name resolution for the shop's services, through a file in the style of ``/etc/hosts``.
 
-Whoever calls looks the name up each time; without it, nobody is found, however well he is.
+Callers look up the name for every call. A service that is not listed is unreachable even if it is healthy.
 """
 
 from collections.abc import Iterable
@@ -10,23 +10,24 @@ from chaos.fleet.wiring import LOOPBACK
 
 
 def names_path(fleet: Path) -> Path:
-    """Where the names of a fleet lie, below its scratch folder."""
+    """Return the path of the hosts file in the fleet's scratch directory."""
     return fleet / "hosts"
 
 
 class Names:
-    """The names in one file."""
+    """Reads and writes the shop's hosts file."""
 
     def __init__(self, path: Path) -> None:
-        """Read ``path`` when somebody asks, and again once it has changed."""
+        """Read ``path`` on first use, and again whenever it has changed."""
         self._path = path
         self._read = (0, 0)
         self._known: frozenset[str] = frozenset()
 
     def address(self, service: str) -> str | None:
-        """Where the service of that name is; None where nobody knows it."""
+        """Return the service's address, or None if its name is not listed."""
         try:
-            # Each writing makes another file; two in one tick of the kernel's clock are told apart by it.
+            # Each write creates a new file, so the inode distinguishes two writes within one kernel
+            # clock tick.
             now = self._path.stat()
             if (now.st_mtime_ns, now.st_ino) != self._read:
                 lines = self._path.read_text().splitlines()
@@ -37,7 +38,7 @@ class Names:
         return LOOPBACK if service in self._known else None
 
     def write(self, services: Iterable[str]) -> None:
-        """Have these names known, and no others."""
+        """Replace the file so that it lists exactly ``services``."""
         lines = "".join(f"{LOOPBACK} {service}\n" for service in services)
         fresh = self._path.with_name(f"{self._path.name}.new")
         fresh.write_text(lines)

@@ -1,4 +1,4 @@
-"""The shop from its start to its end: what runs, in which order, and the sockets to it."""
+"""The demo shop's orchestrator: starts and stops its processes in order and serves its sockets."""
 
 import asyncio
 import functools
@@ -44,14 +44,14 @@ FORKED = (
     *("chaos.link_proxy.proxy", "chaos.fleet.load", "chaos.fleet.probe", "chaos.fleet.service"),
     *(f"{shop.__name__}.{part.name}" for part in pkgutil.iter_modules(shop.__path__)),
 )
-"""What the fleet's own processes run: a fork server has loaded it when one is to be started."""
+"""The modules that the fleet's processes run. The fork server loads them in advance."""
 
 
 class Fleet:
-    """One running shop."""
+    """Starts, supervises and stops one demo shop."""
 
     def __init__(self, paths: RunPaths, manifest: Manifest) -> None:
-        """Choose ports and make files; nothing is started yet."""
+        """Choose the ports and create the files, without starting any process."""
         self._paths = paths
         self._clock = SystemClock()
         self._ports = HeldPorts()
@@ -76,17 +76,17 @@ class Fleet:
         self._watch: asyncio.Task[None] | None = None
         self._status: web.AppRunner | None = None
 
-    # --- up -------------------------------------------------------------------------------------
+    # --- startup ----------------------------------------------------------------------------------
 
     async def start(self, rate: float, seed: int) -> None:
-        """Bring everything up, then say where it can be looked at.
+        """Start all components, then publish their endpoints.
 
         Raises:
-            Malformed: something did not come up; says what.
+            Malformed: A component failed to start. The message names it.
         """
         unmount_below(self._paths.fleet)
         self._drills.ended_with_fleet()
-        # All at once: the fork server loads its libraries while initdb works.
+        # Start in parallel, so that the fork server loads its libraries while initdb runs.
         await asyncio.gather(self._start_postgres(), self._start_others(rate, seed))
         if not await self._customers.ready(ALL_READY_WITHIN_S):
             raise Malformed("the load generator or the SLO probe did not start; see fleet/logs")
@@ -110,7 +110,7 @@ class Fleet:
             await self.floor.postgres.initialise(output)
         finally:
             os.close(output)
-        # The shop's database does not exist yet: a server that answers for its own will do.
+        # The shop's database does not exist yet, so a response for the default database is enough.
         if not await self.floor.start(slot):
             raise Malformed("postgres did not come up; see fleet/logs/postgres.log")
         await self.floor.postgres.fill()
@@ -128,7 +128,7 @@ class Fleet:
             raise Malformed("the proxies did not come up; see fleet/logs/proxy.out")
 
     async def _open_status(self) -> None:
-        from aiohttp import web  # Loaded while others start, not before.
+        from aiohttp import web  # Imported late, so that it loads while the other processes start.
 
         from chaos.fleet.visitors import no_web_pages
 
@@ -172,9 +172,9 @@ class Fleet:
         )
 
     async def broken(self) -> str:
-        """Wait until a part that nobody may break is gone: says which.
+        """Wait until the proxy, load generator or SLO probe exits. Return a message that names it.
 
-        Without its proxies, load or probe nothing that is measured here means anything.
+        Without any one of them, a drill's measurements are meaningless.
         """
         parts = {"the proxy": self._proxy}
         parts |= dict(
@@ -192,10 +192,10 @@ class Fleet:
             for task in waiting:
                 task.cancel()
 
-    # --- down -----------------------------------------------------------------------------------
+    # --- shutdown ---------------------------------------------------------------------------------
 
     async def stop(self) -> None:
-        """End everything in order, and with it every fault that is still in."""
+        """Stop all components in order, which also removes any active faults."""
         self._paths.endpoints.unlink(missing_ok=True)
         for socket in self._sockets:
             await socket.close()
@@ -219,10 +219,10 @@ class Fleet:
 
 
 async def run(run_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
-    """Run the shop until the lifeline on standard input closes or a signal says stop.
+    """Run the shop until a stop signal arrives or, with ``lifeline``, stdin closes.
 
     Raises:
-        Malformed: the manifest is wrong, or the shop did not come up, or it fell apart.
+        Malformed: The manifest is invalid, the shop did not start, or an essential process exited.
     """
     paths = RunPaths(run_dir).make()
     stopping = asyncio.Event()
@@ -246,7 +246,7 @@ async def run(run_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
 
 
 def _hold_lifeline(stopping: asyncio.Event) -> None:
-    """Stop when standard input closes: whoever started us is gone."""
+    """Set ``stopping`` when stdin closes, which means that the parent process has exited."""
     loop = asyncio.get_running_loop()
     descriptor = sys.stdin.fileno()
 

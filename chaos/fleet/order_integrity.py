@@ -1,6 +1,6 @@
-"""Whether what customers were told is what the database holds (pure).
+"""Checks that the responses customers received match the database. No I/O.
 
-A customer's log says which orders he asked for and what he was told.
+Each customer's log lists the orders that it placed and the responses that it received.
 """
 
 from collections.abc import Iterable
@@ -9,32 +9,32 @@ import msgspec
 
 
 class OrderNote(msgspec.Struct, frozen=True):
-    """One line of a customer's log."""
+    """One line of a customer's order log."""
 
     order: str
     told: str
-    """``asked``, ``acknowledged``, ``declined`` or ``given-up``."""
+    """The order's status: ``asked``, ``acknowledged``, ``declined`` or ``given-up``."""
 
 
 class Integrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The counts of one look, all in one snapshot of the database."""
+    """The counts from one integrity check, taken from a single database snapshot."""
 
     orders_acknowledged: int
     orders_lost: int
-    """Acknowledged to a customer and not confirmed in the database: must be 0 at any time."""
+    """Orders acknowledged to a customer but not confirmed in the database. Must always be 0."""
     orders_unsettled: int
-    """Asked for, and the customer does not know yet."""
+    """Orders whose outcome the customer does not know yet."""
     orders_confirmed: int
     orders_pending: int
     reserved: int
     charged: int
     stock_taken: int
     unreserved: int
-    """Confirmed without a reservation of that item: must be 0 at any time."""
+    """Orders confirmed without a reservation of their item. Must always be 0."""
 
     @property
     def sound(self) -> bool:
-        """What holds at any time, under load and under faults too."""
+        """Whether the invariants hold that apply at all times, including under load and faults."""
         return (
             self.orders_lost == 0
             and self.unreserved == 0
@@ -44,17 +44,20 @@ class Integrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def under_way(self) -> int:
-        """Orders whose fate a customer, or the shop itself, does not know yet."""
+        """Number of orders whose outcome is still unknown to the customer or to the shop."""
         return self.orders_unsettled + self.orders_pending
 
     @property
     def quiet(self) -> bool:
-        """Whether nothing is under way any more."""
+        """Whether all orders have settled."""
         return self.under_way == 0
 
     @property
     def equal(self) -> bool:
-        """What holds once it is quiet: acknowledged = confirmed = reserved = taken = charged."""
+        """Whether acknowledged, confirmed, reserved, stock-taken and charged counts are all equal.
+
+        This must hold once all orders have settled.
+        """
         counts = {self.orders_acknowledged, self.orders_confirmed, self.reserved}
         return self.sound and len(counts | {self.stock_taken, self.charged}) == 1
 
@@ -63,7 +66,7 @@ _decoder = msgspec.json.Decoder(OrderNote)
 
 
 def told(lines: Iterable[bytes]) -> tuple[set[str], set[str]]:
-    """Orders that were acknowledged, and those that their customer still wonders about (pure)."""
+    """Return the IDs of the acknowledged orders and of the unsettled orders. No I/O."""
     acknowledged: set[str] = set()
     wondering: set[str] = set()
     for line in lines:

@@ -1,7 +1,7 @@
-"""Reads what the customers' logs and the database say, past all services and proxies.
+"""Reads the customers' order logs and the database directly, bypassing services and proxies.
 
-The logs are read before the database, so that whatever they call acknowledged must be confirmed
-there.
+The logs are read first, so every order that they list as acknowledged must already be confirmed in
+the database.
 """
 
 from pathlib import Path
@@ -28,15 +28,15 @@ CONFIRMED = "select id from orders where state = 'confirmed'"
 
 
 def customer_logs(fleet: Path) -> tuple[Path, ...]:
-    """The logs of everybody who orders."""
+    """Return the paths of all customers' order logs."""
     return tuple(fleet / f"orders-{name}.log" for name in ("load", "crowd", "probe"))
 
 
 async def check(fleet: Path, postgres: "Postgres", initial_stock: int) -> Integrity:
-    """Compare the customers' logs with the database.
+    """Compare the customers' order logs with the database.
 
     Raises:
-        OSError: the database cannot be reached.
+        OSError: The database is unreachable.
     """
     lines: list[bytes] = []
     for path in customer_logs(fleet):

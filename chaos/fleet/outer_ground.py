@@ -1,4 +1,4 @@
-"""What is around the services of a floor, as faults see it: a ``chaos.faults.outer_ground.OuterGround``."""
+"""Implementation of ``chaos.faults.outer_ground.OuterGround`` for the demo shop."""
 
 import asyncio
 import resource
@@ -24,20 +24,23 @@ from chaos.fleet.ways import FIRST, STANDBY
 from chaos.fleet.wiring import LOOPBACK, link_name, proxy_name
 
 TURN_S = 0.8
-"""A starving service gets its share once in so long: it answers health questions, and customers late."""
+"""A throttled service runs once in each period.
+
+With this one, it passes health checks but serves customers late.
+"""
 CROSS_WITHIN_S = 1.5
 GREETINGS = {
-    # Whether encryption is spoken, and a ping: both are answered before anybody says who he is.
+    # A PostgreSQL SSLRequest and a Redis PING. Both get a reply before authentication.
     "postgres": bytes.fromhex("0000000804d2162f"),
     "redis": b"PING\r\n",
 }
 
 
 class FloorOutside:
-    """Processes, links, names, logs and customers of a floor."""
+    """Fault operations on the demo shop's processes, links, names, logs and traffic."""
 
     def __init__(self, floor: Floor, customers: Customers) -> None:
-        """Touch what is around ``floor``, and let ``customers`` come."""
+        """Act on the services that ``floor`` manages, and control traffic through ``customers``."""
         self._outside = floor
         self._customers = customers
         self._names = Names(names_path(customers.paths.fleet))
@@ -52,18 +55,18 @@ class FloorOutside:
     # --- processes ------------------------------------------------------------------------------
 
     def halt(self, service: str, *, on: bool) -> None:
-        """Stop a service's process where it stands, or let it go on."""
+        """Suspend the service's process, or resume it if ``on`` is false."""
         run = self._run(service)
         if run is not None:
             run.signal(signal.SIGSTOP if on else signal.SIGCONT)
 
     def halted(self, service: str) -> bool:
-        """Whether its process is stopped."""
+        """Check whether the service's process is suspended."""
         run = self._run(service)
         return run is not None and run.alive and state_of(run.pid) == "T"
 
     async def run_several(self, service: str, runs: int) -> bool:
-        """Have a service run so many times; whether it does."""
+        """Scale the service to ``runs`` instances. Return whether that succeeded."""
         slot = self._outside.slot(service)
         if slot is None:
             return False
@@ -71,18 +74,24 @@ class FloorOutside:
             return await self._outside.instances.scale(service, str(runs)) is True
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
-        """Stop one of its further runs where it stands, or let it go on; nothing where there is none."""
+        """Suspend or resume one of the service's additional instances.
+
+        Do nothing if it is missing.
+        """
         for run in self._outside.instances.more(service)[number - 2 : number - 1]:
             run.signal(signal.SIGSTOP if on else signal.SIGCONT)
 
     def halted_run(self, service: str, number: int) -> bool:
-        """Whether that run is stopped and gets requests all the same."""
+        """Check whether instance ``number`` is suspended but still receives requests."""
         runs = self._outside.instances.more(service)[number - 2 : number - 1]
         is_asked = self._outside.instances.is_asked(service, number)
         return is_asked and any(state_of(run.pid) == "T" for run in runs)
 
     def starve(self, service: str, percent: int) -> None:
-        """Give whatever runs as the service only that share of its time; 100 gives all of it back."""
+        """Limit any process of the service to ``percent`` of its CPU time.
+
+        100 removes the limit.
+        """
         former = self._starving.pop(service, None)
         if former is not None:
             former.cancel()
@@ -91,18 +100,18 @@ class FloorOutside:
             self._starving[service] = asyncio.create_task(_in_turns(slot, percent / 100))
 
     def starved(self, service: str) -> bool:
-        """Whether it gets less than all of its time."""
+        """Check whether the service's CPU time is limited."""
         return service in self._starving
 
     def limit_files(self, service: str, most: int) -> None:
-        """Let its process open so many files and sockets; 0 for as many as it may at all."""
+        """Limit the process to ``most`` open files and sockets. 0 restores the maximum."""
         run = self._run(service)
         if run is not None and run.alive:
             _, hard = resource.prlimit(run.pid, resource.RLIMIT_NOFILE)
             resource.prlimit(run.pid, resource.RLIMIT_NOFILE, (most or hard, hard))
 
     def bound_memory(self, service: str, megabytes: int) -> None:
-        """Let its process take so much more memory than it has, and no more; 0 for all there is."""
+        """Limit the process to its current memory use plus ``megabytes``. 0 removes the limit."""
         run = self._run(service)
         if not megabytes:
             self._memory.take_off()
@@ -110,44 +119,44 @@ class FloorOutside:
             self._memory.put_on(run.pid, megabytes)
 
     def killed_for_memory(self) -> bool:
-        """Whether the kernel has ended the process that was bound."""
+        """Check whether the kernel has OOM-killed the process that has the memory limit."""
         return self._memory.killed > 0
 
     async def fill_disk(self) -> None:
-        """Leave no room on the disk of the database."""
+        """Fill the database's disk."""
         await self._disk.fill()
 
     async def disk_is_full(self) -> bool:
-        """Whether the database finds no room."""
+        """Check whether the database is out of disk space."""
         return await self._disk.is_full()
 
     async def empty_disk(self) -> None:
-        """Make room again."""
+        """Free the disk space that ``fill_disk`` used."""
         await self._disk.remove()
 
     # --- links ----------------------------------------------------------------------------------
 
     def has_link(self, caller: str, service: str) -> bool:
-        """Whether there is such a call."""
+        """Check whether ``caller`` has a link to ``service``."""
         return link_name(caller, service) in self._outside.wiring.links
 
     async def put_on(self, caller: str, service: str, toxic: Toxic) -> None:
-        """Let something be wrong with a link, on the way that the caller takes now."""
+        """Add a toxic (a network fault) to the route that ``caller`` currently uses to ``service``."""
         await self._control("POST", f"{self._taken(caller, service)}/toxics", toxic)
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
-        """Let that be wrong with neither of its ways any more; nothing happens when it is not."""
+        """Remove the toxic ``name`` from both routes of a link. Do nothing if it is not there."""
         for way in (FIRST, STANDBY):
             path = f"{_proxy(caller, service, way)}/toxics/{quote(name, safe='')}"
             await self._control("DELETE", path)
 
     async def toxics(self, caller: str, service: str) -> frozenset[str]:
-        """The names of all that is wrong with the way that the caller takes now."""
+        """Return the names of the toxics on the route that ``caller`` currently uses to ``service``."""
         found = await self._control("GET", f"{self._taken(caller, service)}/toxics")
         return frozenset(it.name for it in msgspec.json.decode(found, type=tuple[Toxic, ...]))
 
     async def cross(self, caller: str, service: str) -> float | None:
-        """How many seconds an answer takes over a link; None when none comes."""
+        """Return the response time over a link in seconds, or None if there is no response."""
         standby = (service,) if self._outside.ways.now(caller, service) == STANDBY else ()
         port = self._outside.wiring.link(caller, service, standby)
         slot = self._outside.slot(service)
@@ -165,7 +174,7 @@ class FloorOutside:
         return _proxy(caller, service, self._outside.ways.now(caller, service))
 
     async def drop_connections(self, service: str) -> None:
-        """End all connections to and from a service."""
+        """Close all connections to and from a service."""
         rows = msgspec.json.decode(await self._control("GET", "/proxies"), type=dict[str, Any])
         for name in rows:
             if service in name.split(" ")[0].split("->"):
@@ -174,12 +183,12 @@ class FloorOutside:
                 await self._control("POST", path, {"enabled": True})
 
     async def _control(self, method: str, path: str, body: object = None) -> bytes:
-        """What the proxies answer to an order.
+        """Send a request to the proxies' control API and return the response body.
 
         Raises:
-            OSError: they cannot be reached, or refuse; that something is gone already is no reason.
+            OSError: The API is unreachable or returns an error. A 404 for a DELETE is not an error.
         """
-        from aiohttp import ClientError, ClientSession  # The orchestrator starts others first.
+        from aiohttp import ClientError, ClientSession  # Imported late to speed up startup.
 
         url = f"http://{LOOPBACK}:{self._outside.wiring.toxics}{path}"
         data = None if body is None else msgspec.json.encode(body)
@@ -195,19 +204,19 @@ class FloorOutside:
             raise ConnectionError(f"the proxies refuse: {said.decode(errors='replace')}")
         return said
 
-    # --- names, logs, customers -----------------------------------------------------------------
+    # --- names, logs, traffic ---------------------------------------------------------------------
 
     def name(self, service: str, *, known: bool) -> None:
-        """Have a service's name resolve, or not."""
+        """Set whether the service's name resolves."""
         others = [name for name in self._outside.slots if name != service and self.resolves(name)]
         self._names.write([*others, service] if known else others)
 
     def resolves(self, service: str) -> bool:
-        """Whether its name does."""
+        """Check whether the service's name resolves."""
         return self._names.address(service) is not None
 
     def write_log(self, service: str, level: str, message: str, detail: str) -> None:
-        """Write a line into a service's log, as it would itself."""
+        """Write a line to the service's log in the service's own format."""
         slot = self._outside.slot(service)
         if slot is None:
             return
@@ -216,16 +225,16 @@ class FloorOutside:
         log.close()
 
     async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
-        """Let so many more customers come each second, maybe all of them to buy; 0 sends them away."""
+        """Add ``rate`` customers per second, who all buy if ``to_buy`` is set. 0 stops them."""
         await self._customers.crowd(rate, 1_000 if to_buy else CHECKOUT_PERMILLE)
 
     def crowding(self) -> int:
-        """How many more were served, or not, in the last second."""
+        """Return the number of extra customer requests in the last second, including failed ones."""
         return self._customers.crowding()
 
 
 def state_of(pid: int) -> str:
-    """The letter by which the kernel tells what a process does; empty where it is gone."""
+    """Return the process's state letter from ``/proc``, or ``""`` if the process does not exist."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except (OSError, IndexError):
@@ -233,7 +242,7 @@ def state_of(pid: int) -> str:
 
 
 async def _in_turns(slot: Slot, share: float) -> None:
-    """Let whatever runs in ``slot`` work for its share of each turn, for ever."""
+    """Stop and resume the process in ``slot`` so that it runs ``share`` of the time, until cancelled."""
     run = slot.run
     try:
         while True:
@@ -250,7 +259,7 @@ async def _in_turns(slot: Slot, share: float) -> None:
 
 
 async def _greeted(port: int, greeting: bytes) -> bool:
-    """Whether a store answers at all."""
+    """Check whether a database or cache sends any reply to ``greeting``."""
     async with asyncio.timeout(CROSS_WITHIN_S):
         reader, writer = await asyncio.open_connection(LOOPBACK, port)
         try:

@@ -1,4 +1,4 @@
-"""Where the output of the fleet's processes goes."""
+"""Redirects the output of the fleet's processes to files and logs."""
 
 import asyncio
 import os
@@ -8,21 +8,20 @@ from chaos.fleet.logbook import Logbook
 
 
 def open_output(path: Path) -> int:
-    """A descriptor that appends to ``path``."""
+    """Open ``path`` for appending and return the file descriptor."""
     return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
 
 
 class StoreLines:
-    """Turns the plain lines that a store writes into lines of its log."""
+    """Converts the plain-text output of PostgreSQL or Redis into structured log lines."""
 
     def __init__(self, log: Logbook) -> None:
-        """Write to ``log``."""
         self._log = log
         self._rest = b""
 
     @classmethod
     def attach(cls, log: Logbook) -> int:
-        """A descriptor whose lines go to ``log``; the caller closes it."""
+        """Return a file descriptor whose lines are written to ``log``. The caller must close it."""
         read_end, write_end = os.pipe()
         os.set_blocking(read_end, False)
         lines = cls(log)
@@ -30,7 +29,7 @@ class StoreLines:
         return write_end
 
     def readable(self, descriptor: int) -> None:
-        """Take what has been written, up to the last whole line."""
+        """Read the available output and log each complete line."""
         try:
             data = os.read(descriptor, 65_536)
         except BlockingIOError:

@@ -1,7 +1,7 @@
-"""The SLO probe, as a process: requests of its own, its own judgement, its own key.
+"""The SLO probe process, which sends its own requests and signs its results with its own key.
 
-Whether the shop has recovered is its word, nobody else's: it shares no request with the load
-generator and no metric with the agents.
+Only the probe decides whether the shop has recovered. It shares no requests with the load generator
+and no metrics with the agents.
 """
 
 import argparse
@@ -22,14 +22,14 @@ from engine.cluster.fleet_manifest import Objective, read_manifest
 from engine.paths import RunPaths
 
 GRACE_NS = 50_000_000
-"""How long after the last request of a second could be late the second is judged."""
+"""Extra wait after the latency deadline of a second's last request, before the second is evaluated."""
 
 
 class Probe:
-    """Asks five times a second and judges each second once all its requests are over or late."""
+    """Sends five requests per second and evaluates each second once all are complete or late."""
 
     def __init__(self, customer: Customer, objective: Objective, log: Path) -> None:
-        """Shop as ``customer``, judge by ``objective``, write verdicts to ``log``."""
+        """Send requests through ``customer``, evaluate them against ``objective`` and log to ``log``."""
         self._customer = customer
         self._objective = objective
         self._log = log.open("ab", buffering=0)
@@ -38,7 +38,7 @@ class Probe:
         self._in_flight: set[asyncio.Task[None]] = set()
 
     async def run(self, presence: Presence, announcer: Announcer) -> None:
-        """Probe while customers are to come, until it is over."""
+        """Probe while traffic is switched on, until stdin closes."""
         loop = asyncio.get_running_loop()
         first_s = loop.time()
         number = 0
@@ -71,7 +71,7 @@ class Probe:
         asked.ended_ns = time.monotonic_ns()
 
     def _judged(self, now_ns: int) -> list[Second]:
-        """The seconds that can be judged now."""
+        """Evaluate and return the seconds whose requests are all complete or late."""
         latency_ms = self._objective.latency_ms
         seconds = []
         while self._open:
@@ -87,7 +87,7 @@ class Probe:
 
 
 async def serve(paths: RunPaths, seed: int, ready_fd: int) -> None:
-    """Probe until standard input closes."""
+    """Run the probe until stdin closes."""
     wiring = read_wiring(wiring_path(paths.fleet))
     objective = read_manifest(paths.manifest).objective
     customer = Customer(wiring, paths.fleet / "orders-probe.log", seed)
@@ -111,7 +111,7 @@ async def serve(paths: RunPaths, seed: int, ready_fd: int) -> None:
 
 
 def main() -> None:
-    """Probe the shop of a run."""
+    """Run the SLO probe against an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
     parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
     parser.add_argument("--seed", type=int, required=True, help="request ids are drawn from it")

@@ -1,4 +1,4 @@
-"""One run of one process: started so that it can never outlive the one who started it."""
+"""Starts the fleet's processes so that they cannot outlive their parent."""
 
 import asyncio
 import contextlib
@@ -25,23 +25,23 @@ UNPRIVILEGED_USER = "nobody"
 """PostgreSQL refuses to run as root."""
 
 MAX_FILES = 256
-"""Files and sockets that a service may have open: the limit that a container would set."""
+"""Open-file limit of a service, like the one that a container would set."""
 
 
 class Launch(msgspec.Struct, frozen=True):
-    """What to execute, and how."""
+    """A command to execute and its process options."""
 
     command: tuple[str, ...]
     unprivileged: bool = False
-    """Run as another user when we are root."""
+    """Whether to run as an unprivileged user when the parent is root."""
     death_signal: int = signal.SIGKILL
-    """What the kernel sends it in the moment in which we die."""
+    """The signal that the kernel sends to the process when its parent dies."""
     stop_signal: int = signal.SIGTERM
-    """What asks it to stop cleanly."""
+    """The signal that requests a clean shutdown."""
 
 
 class Run:
-    """A process from its start to its end; ``execute`` and ``fork`` start one."""
+    """One process instance, from start to exit. ``execute`` and ``fork`` create it."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class Run:
         generation: Generation,
         stop_signal: int = signal.SIGTERM,
     ) -> None:
-        """Watch ``process`` from now on."""
+        """Start tracking ``process``."""
         self.generation = generation
         self._process = process
         self._stop_signal = stop_signal
@@ -57,12 +57,12 @@ class Run:
 
     @property
     def alive(self) -> bool:
-        """Whether the process exists."""
+        """Whether the process is still running."""
         return not self._ended.done()
 
     @property
     def exit(self) -> str:
-        """How it ended, ``signal 9`` or ``code 1``; empty while it runs."""
+        """The exit status, such as ``signal 9`` or ``code 1``. Empty while the process runs."""
         if self.alive:
             return ""
         code = self._ended.result()
@@ -70,12 +70,12 @@ class Run:
 
     @property
     def pid(self) -> int:
-        """Its process id."""
+        """The process ID."""
         return self.generation.pid
 
     @property
     def open_files(self) -> Use | None:
-        """How many files and sockets it has open, of how many; None when it cannot be told."""
+        """The number of open files and sockets, and their limit. None if unknown."""
         try:
             limit, _ = resource.prlimit(self.pid, resource.RLIMIT_NOFILE)
             return Use(SignalKind.FILES, len(list(Path(f"/proc/{self.pid}/fd").iterdir())), limit)
@@ -83,18 +83,21 @@ class Run:
             return None
 
     async def ended(self, within_s: float | None = None) -> bool:
-        """Whether it is gone, waiting at most the time given, or for as long as it takes."""
+        """Wait for the process to exit, for at most ``within_s`` if given.
+
+        Return whether it has.
+        """
         await asyncio.wait((self._ended,), timeout=within_s)
         return not self.alive
 
     def signal(self, number: int) -> None:
-        """Send it a signal; nothing happens when it is gone."""
+        """Send a signal to the process. Do nothing if it has exited."""
         if self.alive:
             with contextlib.suppress(ProcessLookupError):
                 self._process.send_signal(number)
 
     async def stop(self, grace_s: float) -> None:
-        """Ask it to stop, and end it when it has not after the time given."""
+        """Request a clean shutdown, and kill the process if it is still running after ``grace_s``."""
         self.signal(self._stop_signal)
         if not await self.ended(grace_s):
             self.signal(signal.SIGKILL)
@@ -102,12 +105,12 @@ class Run:
 
 
 async def execute(launch: Launch, release: str, started_ms: int, output: int) -> Run:
-    """Start a program; ``output`` is the descriptor for its standard output and error.
+    """Start a program with its stdout and stderr on the file descriptor ``output``.
 
-    Called in the main thread: it is what the kernel ties the program to.
+    Call this from the main thread, because the parent-death signal is tied to the calling thread.
 
     Raises:
-        OSError: it cannot be started.
+        OSError: The program cannot be started.
     """
     lowered = launch.unprivileged and os.geteuid() == 0
     process = await asyncio.create_subprocess_exec(
@@ -115,7 +118,7 @@ async def execute(launch: Launch, release: str, started_ms: int, output: int) ->
         stdin=asyncio.subprocess.DEVNULL,
         stdout=output,
         stderr=output,
-        # A terminal's Ctrl-C is for us; we end our children in order.
+        # Only the parent should receive Ctrl-C, so that it can stop its children in order.
         start_new_session=True,
         user=UNPRIVILEGED_USER if lowered else None,
         group=pwd.getpwnam(UNPRIVILEGED_USER).pw_gid if lowered else None,
@@ -126,10 +129,10 @@ async def execute(launch: Launch, release: str, started_ms: int, output: int) ->
 
 
 class Serving(Run):
-    """A run of one of our own modules, which takes ``--ready-fd N`` and writes there once it serves."""
+    """A process that runs a module of this project and reports readiness on ``--ready-fd N``."""
 
     def __init__(self, process: Forked, generation: Generation, ready: int) -> None:
-        """Hear at ``ready`` that it serves."""
+        """Watch the file descriptor ``ready`` for the readiness signal."""
         super().__init__(process, generation)
         loop = asyncio.get_running_loop()
         self._ready: asyncio.Future[bool] = loop.create_future()
@@ -142,12 +145,15 @@ class Serving(Run):
         os.close(ready)
 
     async def ready(self, within_s: float) -> bool:
-        """Whether it said that it serves, before it ended and within the time given."""
+        """Wait for the readiness signal.
+
+        Return False if the process exits or the wait times out.
+        """
         await asyncio.wait((self._ready,), timeout=within_s)
         return self._ready.done() and self._ready.result()
 
     def tell(self, line: str) -> None:
-        """Write one short line to its standard input; nothing happens when it is gone."""
+        """Write one short line to the process's stdin. Do nothing if it has exited."""
         if self.alive:
             with contextlib.suppress(OSError):
                 self._stdin.write(line.encode() + b"\n")
@@ -161,18 +167,18 @@ async def fork(
     started_ms: int = 0,
     max_files: int | None = None,
 ) -> Serving:
-    """Start one of our own modules, whose code ``forks`` has loaded: it serves in a moment.
+    """Start a module of this project from the fork server, which has it preloaded for a fast start.
 
     Args:
-        forks: whose child it becomes.
-        command: the module, and its arguments.
-        log_file: where its standard output and error go.
-        release: what to call the run.
-        started_ms: since when it is there, in Unix milliseconds.
-        max_files: how many files and sockets it may have open; ours, where nothing is said.
+        forks: The fork server, which becomes the parent process.
+        command: The module and its arguments.
+        log_file: The file for stdout and stderr.
+        release: The release name to record for the process instance.
+        started_ms: The start time to record, in Unix milliseconds.
+        max_files: The limit on open files and sockets. By default it is inherited.
 
     Raises:
-        OSError: it cannot be started.
+        OSError: The process cannot be started.
     """
     argv = python(*command, "--ready-fd", str(PASSED))
     output = open_output(log_file)

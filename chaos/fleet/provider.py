@@ -1,7 +1,7 @@
-"""Somebody outside the shop whom services ask, as a shop asks a bank: he belongs to nobody here.
+"""A simulated external provider, such as a bank, that the shop's services call.
 
-He works on one request of each run of a service after another, and finishes what he was asked for although
-whoever asked has gone or was started anew. So what waits for him outlives any restart of ours.
+The provider handles each service instance's requests one at a time. It completes a request even if
+the caller has disconnected or restarted, so restarting a shop service does not clear the backlog.
 """
 
 import asyncio
@@ -9,15 +9,15 @@ from collections import defaultdict
 from pathlib import Path
 
 LONGEST_LINE = 60
-"""Requests of one run that wait; more are refused at once."""
+"""Maximum number of queued requests per service instance. Further ones are rejected immediately."""
 DONE = b"done\n"
 
 
 class Provider:
-    """Answers on a Unix socket."""
+    """The simulated external provider, which listens on a Unix socket."""
 
     def __init__(self, socket: Path) -> None:
-        """Nobody asks him yet."""
+        """Prepare the provider. It starts listening on the first call of ``take``."""
         self._socket = socket
         self._takes_s: dict[str, float] = {}
         self._waiting: defaultdict[str, int] = defaultdict(int)
@@ -25,7 +25,7 @@ class Provider:
         self._server: asyncio.Server | None = None
 
     async def take(self, service: str, milliseconds: int) -> None:
-        """Take so long for each request of a service from now on."""
+        """Set the processing time for each later request from ``service``."""
         self._takes_s[service] = milliseconds / 1_000
         if self._server is None:
             self._server = await asyncio.start_unix_server(self._answer, str(self._socket))
@@ -43,24 +43,24 @@ class Provider:
                 self._waiting[run] -= 1
             writer.write(DONE)
         except OSError:
-            pass  # Whoever asked has gone; the work is done all the same.
+            pass  # The caller has disconnected, but the work was still done.
         finally:
             writer.close()
 
     def close(self) -> None:
-        """Listen no more."""
+        """Stop listening and remove the socket."""
         if self._server is not None:
             self._server.close()
             self._socket.unlink(missing_ok=True)
 
 
 def provider_socket(fleet: Path) -> Path:
-    """Where he is asked, below the fleet's scratch folder."""
+    """Return the path of the provider's socket in the fleet's scratch directory."""
     return fleet / "provider.sock"
 
 
 async def ask_provider(socket: Path, service: str) -> bool:
-    """Whether he has done his part; false when too many wait, or nobody is there."""
+    """Call the provider and wait for its reply. Return False if its queue is full or it is down."""
     try:
         reader, writer = await asyncio.open_unix_connection(str(socket))
         try:

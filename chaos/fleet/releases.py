@@ -1,7 +1,6 @@
-"""The releases of the shop's services: what each adds at the beginning of every request.
+"""The releases of the shop's services, each a hook that runs before every request handler.
 
-A release here is a step that a request passes before its handler runs. Which release is live is
-for everybody to see; what is wrong with one, nobody is told: it has to show itself.
+The name of the live release is public. Its defect is not published and must be found from the symptoms.
 """
 
 import os
@@ -13,7 +12,7 @@ from types import MappingProxyType
 from typing import IO
 
 Step = Callable[[str], object]
-"""Takes the request's id; what it raises fails the request."""
+"""A function that takes the request ID. An exception from it fails the request."""
 
 _REGIONS = ("eu", "uk", "us")
 _CURRENCIES = {"eu": "EUR", "uk": "GBP", "us": "USD"}
@@ -97,7 +96,7 @@ def _stockroom_or_any(request_id: str) -> object:
 
 
 def _audited(one_in: int) -> Step:
-    """A step that writes an audit trail of one request in so many, each to a file of its own."""
+    """Return a hook that audits one in ``one_in`` requests and leaks a file descriptor each time."""
 
     def step(request_id: str) -> object:
         if zlib.crc32(request_id.encode()) % one_in:
@@ -110,7 +109,7 @@ def _audited(one_in: int) -> Step:
 
 
 def _checked(milliseconds: int) -> Step:
-    """A step that works out a checksum for so long: nothing fails by it, and little else gets done."""
+    """Return a hook that spends ``milliseconds`` of CPU time on a checksum, without failing."""
 
     def step(request_id: str) -> object:
         checksum, enough_s = 0, time.thread_time() + milliseconds / 1_000
@@ -122,7 +121,7 @@ def _checked(milliseconds: int) -> Step:
 
 
 def _remembered(kilobytes: int) -> Step:
-    """A step that keeps a copy of all that it was asked, so that the same is answered at once."""
+    """Return a hook that caches ``kilobytes`` for each request and never evicts anything."""
 
     def step(request_id: str) -> object:
         _ANSWERS[request_id] = request_id.encode() * (kilobytes * 1_024 // len(request_id))
@@ -173,5 +172,5 @@ RELEASES: Mapping[str, Mapping[str, Step]] = MappingProxyType(
 
 
 def step_of(service: str, release: str) -> Step | None:
-    """The code that ``release`` of ``service`` runs, or None where there is no such release."""
+    """Return the hook of a service's release, or None if there is no such release."""
     return RELEASES.get(service, {}).get(release)

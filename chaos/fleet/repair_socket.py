@@ -1,7 +1,7 @@
-"""The socket for repairs: actions with a precondition, each carried out once per key.
+"""Server side of the repair socket: executes actions with a precondition, once per key.
 
-Intent is on the disk before the effect, and what came of it after; a key that has an intent and
-no outcome after a crash is unknown, and is not tried again.
+The intent is written to disk before an action and the outcome after it. After a crash, a key with
+an intent but no outcome counts as unknown and is not retried.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from engine.vocabulary import OutcomeKind, Repair
 
 
 class JournalLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """An intent (no report), or the outcome of one."""
+    """A journal entry: the intent to run an action (no ``report``), or the action's outcome."""
 
     key: ActionKey
     action: Repair
@@ -30,10 +30,10 @@ _decoder = msgspec.json.Decoder(JournalLine)
 
 
 class RepairJournal:
-    """Which keys were used and for what, in a file of JSON lines."""
+    """A JSON Lines file that records which action each key was used for."""
 
     def __init__(self, path: Path) -> None:
-        """Go on with the journal at ``path``, or begin one; a torn last line is dropped."""
+        """Open or create the journal at ``path``. An incomplete last line is ignored."""
         self._lines: dict[ActionKey, JournalLine] = {}
         try:
             data = path.read_bytes()
@@ -50,11 +50,11 @@ class RepairJournal:
             self._append(b"\n")
 
     def find(self, key: ActionKey) -> JournalLine | None:
-        """The last line about ``key``."""
+        """Return the latest entry for ``key``, if any."""
         return self._lines.get(key)
 
     def write(self, line: JournalLine) -> None:
-        """Record ``line``; it is on the disk when this returns."""
+        """Append ``line`` and sync it to disk before returning."""
         self._append(msgspec.json.encode(line) + b"\n")
         self._lines[line.key] = line
 
@@ -69,16 +69,16 @@ class RepairJournal:
 
 
 class Repairs:
-    """Performs and observes actions on the floor."""
+    """Executes actions on the shop's services and reports their outcomes."""
 
     def __init__(self, floor: Floor, journal: RepairJournal) -> None:
-        """Act on ``floor``, remembering keys in ``journal``."""
+        """Act on the services of ``floor`` and record action keys in ``journal``."""
         self._hands = Hands(floor)
         self._journal = journal
         self._under_way: dict[ActionKey, asyncio.Task[Report]] = {}
 
     async def perform(self, key: ActionKey, action: Repair) -> Report:
-        """Carry ``action`` out, once for this key; see ``engine.ports.Executor``."""
+        """Execute ``action`` at most once for ``key``. See ``engine.ports.Executor``."""
         former = self._journal.find(key)
         if former is not None and former.action != action:
             return self._hands.report(action, OutcomeKind.NOT_DONE, "key belongs to another action")
@@ -89,11 +89,14 @@ class Repairs:
             self._journal.write(JournalLine(key, action))
             task = asyncio.ensure_future(self._carry_out(key, action))
             self._under_way[key] = task
-        # The one who asks may go away; what has begun is finished and recorded all the same.
+        # Finish and record the action even if the client disconnects.
         return await asyncio.shield(task)
 
     async def observe(self, key: ActionKey, action: Repair) -> Report:
-        """What came of ``key``, once it has come to an end; see ``engine.ports.Executor``."""
+        """Return the outcome for ``key``, waiting if it is in progress.
+
+        See ``engine.ports.Executor``.
+        """
         former = self._journal.find(key)
         if former is None:
             return self._hands.report(action, OutcomeKind.NOT_DONE, "never asked for")
@@ -101,7 +104,8 @@ class Repairs:
             return self._hands.report(action, OutcomeKind.NOT_DONE, "key belongs to another action")
         task = self._under_way.get(key)
         if task is not None:
-            # Whoever asked for it may have been killed since; its end is bounded and will be known.
+            # The original client may have been killed. The action has a time limit, so wait for its
+            # outcome.
             return await asyncio.shield(task)
         return await self._known(former)
 
@@ -122,14 +126,14 @@ class Repairs:
             del self._under_way[key]
 
     async def finish(self) -> None:
-        """Wait for what is under way."""
+        """Wait for the actions in progress, then close the executor."""
         if self._under_way:
             await asyncio.wait(tuple(self._under_way.values()))
         self._hands.close()
 
 
 async def answer_repair(door: LineServer, repairs: Repairs, line: bytes) -> bytes:
-    """The line that answers a line at the socket for repairs."""
+    """Authenticate and handle one request line on the repair socket, and return the reply line."""
     try:
         request = msgspec.json.decode(line, type=RepairRequest)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

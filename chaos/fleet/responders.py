@@ -1,6 +1,6 @@
-"""Who mends the fleet when it is not the swarm: the baselines that drills compare it with.
+"""The baseline responders with which drills compare the swarm.
 
-Off unless a drill lets one of them work.
+All of them are off unless a drill enables one.
 """
 
 import asyncio
@@ -18,14 +18,14 @@ from engine.paths import RunPaths
 from engine.vocabulary import Repair
 
 MOST_KEPT = 256
-"""Steps: all of a drill, and an answer stays short when somebody lets them work for a day."""
+"""Enough actions for a whole drill, and few enough to keep replies short after a day of running."""
 
 
 class Responders:
-    """The liveness supervisor, the scripted runbook and the rulebook of one fleet."""
+    """The liveness supervisor, scripted runbook and rulebook responders of one fleet."""
 
     def __init__(self, floor: Floor, paths: RunPaths, manifest: Manifest, clock: Clock) -> None:
-        """Let nobody work on ``floor`` yet."""
+        """Create the responders for ``floor``, all disabled."""
         self._clock = clock
         self._done: deque[Intervention] = deque(maxlen=MOST_KEPT)
         self._liveness = Liveness(floor, self._note)
@@ -33,14 +33,17 @@ class Responders:
         self._rulebook = RulebookResponder(floor, paths, manifest, clock, self._note)
 
     def let(self, responder: FleetResponder) -> None:
-        """Let ``responder`` work from now on; the runbook begins with what the supervisor does."""
+        """Enable ``responder`` and disable the others.
+
+        The runbook includes the liveness supervisor.
+        """
         self._liveness.on = responder in ("restart", "runbook")
         self._runbook.follow(responder == "runbook")
         self._rulebook.follow(responder == "rulebook")
 
     @property
     def interventions(self) -> tuple[Intervention, ...]:
-        """What any of them has done, in order."""
+        """The recorded actions of all responders, in order."""
         return tuple(self._done)
 
     def _note(self, action: Repair) -> None:
@@ -48,5 +51,5 @@ class Responders:
         self._done.append(Intervention(tag_of(action), action.service, now_ns))
 
     async def watch(self) -> None:
-        """Watch the fleet, for ever."""
+        """Run the responders' monitoring loops until cancelled."""
         await asyncio.gather(self._liveness.watch(), self._runbook.watch(), self._rulebook.watch())

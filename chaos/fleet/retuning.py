@@ -1,4 +1,4 @@
-"""Takes up a service's tuning while it runs: its configuration and whatever else can be turned."""
+"""Reloads a service's configuration and runtime parameters while the service runs."""
 
 import asyncio
 from pathlib import Path
@@ -11,24 +11,24 @@ from chaos.fleet.tuning import Tuning, read_tuning
 
 
 class Retuning:
-    """Hands what has changed to those who go by it."""
+    """Applies changed runtime settings to the service's components."""
 
     def __init__(self, name: str, fleet: Path, log: Logbook) -> None:
-        """Read the tuning of the service ``name`` below ``fleet``."""
+        """Read the runtime settings of the service ``name`` from the directory ``fleet``."""
         self._name = name
         self._fleet = fleet
         self._log = log
         self._said = asyncio.Event()
         self.tuning: Tuning = read_tuning(fleet, name)
         self.live = -1
-        """The revision that everybody goes by."""
+        """The settings revision that all components have applied."""
 
     def say(self) -> None:
-        """Something has changed: called on SIGHUP."""
+        """Trigger a reload. Called on SIGHUP."""
         self._said.set()
 
     async def apply(self, caller: Caller, gate: Gate, stage: Stage) -> None:
-        """Have all three go by the tuning."""
+        """Apply the current settings to ``caller``, ``gate`` and ``stage``."""
         settings = self.tuning.of(self._name)
         caller.tune(settings.call_timeout_ms, self.tuning.retries, self.tuning.standby)
         gate.tune(self.tuning)
@@ -36,7 +36,7 @@ class Retuning:
         self.live = self.tuning.revision
 
     async def follow(self, caller: Caller, gate: Gate, stage: Stage) -> None:
-        """Do so whenever something has changed, for ever."""
+        """Reload and apply the settings after each SIGHUP, until cancelled."""
         while True:
             await self._said.wait()
             self._said.clear()

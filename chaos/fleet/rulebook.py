@@ -1,8 +1,8 @@
-"""The policy ``rulebook``: a runbook that has every repair of the swarm, as a good engineer would write it (pure).
+"""The ``rulebook`` responder: a well-written runbook with all of the swarm's actions. No I/O.
 
-It reads what the orchestrator says of each service
-and how many calls fail between them. The first rule that applies and was not tried is followed; then it waits to
-see whether that helped.
+It reads each service's status from the orchestrator and the failure counts of the calls between
+services. It applies the first matching rule that it has not tried yet, then waits to see whether
+that helped.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,29 +26,32 @@ from engine.vocabulary import (
 )
 
 ILL_ANSWERS = 3
-"""What Kubernetes calls ``failureThreshold``."""
+"""Consecutive failed health checks before a restart, like Kubernetes' ``failureThreshold``."""
 RECENT_MS = 15 * 60_000
-"""A change older than this is not what broke just now."""
+"""A change older than this is not considered the cause of a current failure."""
 LOOKS_MS = 10_000
-"""How long a step has to help."""
+"""How long to wait for a step to take effect."""
 PAGED_SPAN_MS, PAGED_SHARE, LEAST_PAGED = 5_000, 0.05, 3
-"""A burn rate that no month's error budget survives, and no single blip."""
+"""The paging threshold: time window, share of bad requests and minimum number of them.
+
+This burn rate would exhaust any monthly error budget, and is more than a single blip.
+"""
 FLOODED_TIMES = 1.5
 OWN_TIMES = 10
-"""Whoever counts one failure of its own in so many requests is well."""
+"""A service counts as healthy if it reports fewer than one error in this many requests."""
 
 
 class Rulebook:
-    """Where in the list an incident is."""
+    """Selects the next rulebook action for an incident and tracks the steps already tried."""
 
     def __init__(self, manifest: Manifest) -> None:
-        """Begin at the top."""
+        """Start with no steps tried."""
         self._manifest = manifest
         self._tried: set[tuple[ServiceName, str, str]] = set()
         self._waits_until_ms = 0
 
     def step(self, window: SlidingWindow, now_ms: int) -> Repair | None:
-        """What to do now; None while all is well, or the last step may still help."""
+        """Return the next action, or None if no rule applies or the last step may still take effect."""
         if now_ms < self._waits_until_ms or window.is_stale(now_ms):
             return None
         for action in rules(window, self._manifest, now_ms):
@@ -62,24 +65,24 @@ class Rulebook:
 
 
 def rules(window: SlidingWindow, manifest: Manifest, now_ms: int) -> Iterator[Repair]:
-    """All that the list would do now, from the first rule that applies to the last."""
+    """Yield the actions of all rules that currently apply, in priority order."""
     known = [window.status(spec.name) for spec in manifest.service]
     services = [it for it in known if it is not None and it.generation is not None]
     if any(line_of_cause(window, it.name, now_ms) for it in services):
-        return  # Its log says what only people can mend.
+        return  # A service's log shows a cause that only a person can fix.
     yield from _of_runs(services, window, now_ms)
     if is_paged(window, manifest, now_ms):
         yield from _of_stores(services)
         yield from _of_changes(services, now_ms)
         if is_paged(window, manifest, now_ms - PAGED_SPAN_MS):
-            # By now whoever fails has counted it himself.
+            # By now a failing service has recorded the failures in its own metrics.
             yield from _of_calls(services, window, manifest, now_ms)
 
 
 def _of_runs(
     services: Sequence[ServiceStatus], window: SlidingWindow, now_ms: int
 ) -> Iterator[Repair]:
-    """Whoever is gone, or has not answered three times, is started anew, and then as the release before."""
+    """Yield a restart, then a rollback, for each service that is down or failed three checks."""
     for status in services:
         answers = window.answers(status.name, now_ms - LOOKS_MS, now_ms)[-ILL_ANSWERS:]
         is_silent = len(answers) == ILL_ANSWERS and HealthAnswer.WELL not in answers
@@ -89,7 +92,7 @@ def _of_runs(
 
 
 def _of_stores(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
-    """Whoever keeps others waiting is ended, and what is full is enlarged, else emptied."""
+    """Yield actions that end the worst blocking session and that enlarge, then flush, a full cache."""
     for status in services:
         waited_for = [it for it in status.blockers if it.waiting]
         for blocker in sorted(waited_for, key=lambda it: -it.waiting)[:1]:
@@ -102,7 +105,7 @@ def _of_stores(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
 
 
 def _of_changes(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[Repair]:
-    """What changed last is changed back first."""
+    """Yield actions that revert recent releases and configuration changes, newest first."""
     found: list[tuple[int, Repair]] = []
     for status in services:
         dial = status.dial(Knob.SETTINGS)
@@ -116,7 +119,7 @@ def _of_changes(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[Repa
 def _of_calls(
     services: Sequence[ServiceStatus], window: SlidingWindow, manifest: Manifest, now_ms: int
 ) -> Iterator[Repair]:
-    """Of those whose calls fail, the deepest first: fewer requests, another way, and at last a new run."""
+    """Yield load shedding, rerouting and restarts for services with failing calls, deepest first."""
     for status in sorted(services, key=lambda it: -len(manifest.callers_of(it.name))):
         failing = ill_ways(window, status.name, now_ms)
         into = [it for (_, callee), it in window.links.items() if callee == status.name]
@@ -131,14 +134,14 @@ def _of_calls(
         served = window.served(status.name, now_ms - LOOKS_MS)
         spec = manifest.spec(status.name)
         if spec is None or spec.stateful or (served and OWN_TIMES * served[1] < served[0]):
-            yield from ways  # It does its work, by its own count.
+            yield from ways  # The service's own metrics look healthy, so try rerouting first.
         if failing and status.generation is not None and spec is not None and not spec.stateful:
             yield RestartService(status.name, status.generation)
         yield from ways
 
 
 def _ways(status: ServiceStatus, callers: Sequence[str]) -> Iterator[Repair]:
-    """For each of ``callers`` the turn to its other way, where there is one."""
+    """Yield a switch to the alternative route for each of ``callers`` that has one."""
     for caller in callers:
         way = status.dial(Knob.ROUTE, caller)
         if way is not None and way.may_be:
@@ -146,7 +149,7 @@ def _ways(status: ServiceStatus, callers: Sequence[str]) -> Iterator[Repair]:
 
 
 def back_of(status: ServiceStatus, now_ms: int) -> Iterator[Repair]:
-    """The way to the release before, where the live one is new."""
+    """Yield a rollback to the previous release if the live release is recent."""
     ran = [it.release for it in status.changes]
     earlier = ran[: ran.index(ran[-1])] if ran else []
     if earlier and status.generation and now_ms - status.changes[-1].live_since_ms <= RECENT_MS:
@@ -154,7 +157,7 @@ def back_of(status: ServiceStatus, now_ms: int) -> Iterator[Repair]:
 
 
 def is_paged(window: SlidingWindow, manifest: Manifest, now_ms: int) -> bool:
-    """Whether customers suffer enough to wake somebody."""
+    """Check whether enough customer requests fail or are slow to page someone."""
     asked = [it for (caller, _), it in window.links.items() if manifest.spec(caller) is None]
     counts = [it.counts(now_ms - PAGED_SPAN_MS, now_ms) for it in asked]
     bad = sum(max(it.failures, it.late) for it in counts)

@@ -1,4 +1,7 @@
-"""Follows the rulebook on the running shop: with an agent's senses and the actuator's hands, and nobody's judgement."""
+"""Runs the rulebook on the live shop, with an agent's telemetry and the actuator's actions.
+
+No diagnosis or vote is involved.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -16,7 +19,7 @@ EVERY_S = 1.0
 
 
 class RulebookResponder:
-    """Works while it is on."""
+    """Applies the rulebook's actions while it is enabled."""
 
     def __init__(
         self,
@@ -26,26 +29,29 @@ class RulebookResponder:
         clock: Clock,
         note: Callable[[Repair], None],
     ) -> None:
-        """Act on ``floor``, and ``note`` each step that was done; off."""
+        """Act on ``floor`` and call ``note`` for each executed action.
+
+        The responder starts disabled.
+        """
         self._hands = Hands(floor)
         self._paths, self._manifest, self._clock, self._note = paths, manifest, clock, note
         self._on = asyncio.Event()
 
     def follow(self, on: bool) -> None:
-        """Begin at the top of the list with the next incident, or stop."""
+        """Enable or disable the responder. Once enabled, it starts from the first rule."""
         if on:
             self._on.set()
         else:
             self._on.clear()
 
     async def watch(self) -> None:
-        """Look every second while it is on, for ever."""
+        """Evaluate the rules every second while enabled, until cancelled."""
         while True:
             await self._on.wait()
             await self._work()
 
     async def _work(self) -> None:
-        from engine.telemetry.collector import Collector  # Only a drill of this policy needs it.
+        from engine.telemetry.collector import Collector  # Only drills of this responder need it.
 
         window, rulebook = SlidingWindow(self._manifest), Rulebook(self._manifest)
         endpoints = read_endpoints(self._paths.endpoints)
@@ -63,6 +69,6 @@ class RulebookResponder:
         try:
             report = await self._hands.act(action)
         except OSError:
-            return  # The fleet is stopping, or the process could not be started: the next step comes.
+            return  # The fleet is stopping or the process failed to start. Continue with the next step.
         if report.outcome is not OutcomeKind.NOT_DONE:
             self._note(action)

@@ -1,9 +1,9 @@
-"""The policy ``runbook``: a list that somebody wrote before the incident, as the harder baseline for drills.
+"""The ``runbook`` responder: a fixed script, used as a stronger baseline in drills.
 
-What is dead the liveness supervisor restarts. When the SLO probe pages all the same, the newest
-release is rolled back; when it goes on, the services are restarted one after the other, from the
-deepest callee up, stores never. One step at a time, and after each ten seconds to see whether it
-helped. It looks for no cause, asks nobody, and knows no more than a script can.
+The liveness supervisor restarts dead services. If the SLO probe still pages, the newest release is
+rolled back. If the failure continues, the stateless services are restarted one by one, starting
+with the deepest callee. After each step the script waits ten seconds to see whether it helped. It
+does no diagnosis and asks for no approval.
 """
 
 import asyncio
@@ -19,22 +19,25 @@ from engine.vocabulary import RestartService, RollBack, ServiceName
 EVERY_S = 1.0
 LOOKED_AT = 10
 PAGED_BY = 5
-"""Red seconds of the last ten: a burn rate that no month's error budget survives, and no single blip."""
+"""Number of red seconds in the last ten that triggers a page.
+
+This burn rate would exhaust any monthly error budget, and is more than a single blip.
+"""
 RECENT_MS = 15 * 60_000
-"""A release older than this is not what broke just now."""
+"""A release older than this is not considered the cause of a current failure."""
 
 
 def deepest_first(manifest: Manifest) -> tuple[ServiceName, ...]:
-    """The services that may be restarted, those with most callers above them first."""
+    """Return the stateless services, those with the most upstream callers first."""
     stateless = [spec.name for spec in manifest.service if not spec.stateful]
     return tuple(sorted(stateless, key=lambda name: -len(manifest.callers_of(name))))
 
 
 class Runbook:
-    """Where in the list an incident is (pure: what was seen comes in, the next step comes out)."""
+    """Selects the next runbook step from the probe's results and the fleet's status. No I/O."""
 
     def __init__(self, services: Sequence[ServiceName]) -> None:
-        """Restart ``services`` in this order, once everything else is tried."""
+        """Use ``services`` as the restart order for when no rollback is left to try."""
         self._services = services
         self._restarts = 0
         self._rolled_back: set[ServiceName] = set()
@@ -43,11 +46,11 @@ class Runbook:
     def step(
         self, seconds: Sequence[Second], status: FleetStatus, now_ms: int
     ) -> RollBack | RestartService | None:
-        """What to do now, given the probe's seconds so far and what runs; None while it is calm."""
+        """Return the next action for the probe's results and the fleet's status, or None if not paged."""
         fresh = [second for second in seconds if second.monotonic_ns > self._since_ns][-LOOKED_AT:]
         if len(fresh) < LOOKED_AT or sum(not second.green for second in fresh) < PAGED_BY:
             return None
-        # Whether this step helps is judged by what comes after it.
+        # Judge this step only by probe results that come after it.
         self._since_ns = fresh[-1].monotonic_ns
         return self._roll_back(status, now_ms) or self._restart(status)
 
@@ -79,7 +82,7 @@ class Runbook:
 
 
 class RunbookResponder:
-    """Follows the runbook while it is on."""
+    """Executes the scripted runbook while it is enabled."""
 
     def __init__(
         self,
@@ -89,7 +92,10 @@ class RunbookResponder:
         clock: Clock,
         note: Callable[[RestartService | RollBack], None] | None = None,
     ) -> None:
-        """Look at the probe's log of the run at ``paths``, act on ``floor`` and ``note`` each step; off."""
+        """Read the probe log at ``paths``, act on ``floor`` and call ``note`` for each step.
+
+        The responder starts disabled.
+        """
         self._floor = floor
         self._probe_log = paths.probe_log
         self._services = deepest_first(manifest)
@@ -97,14 +103,14 @@ class RunbookResponder:
         self._note = note
         self._runbook: Runbook | None = None
         self.steps = 0
-        """How often it has done something."""
+        """Number of steps executed."""
 
     def follow(self, on: bool) -> None:
-        """Begin at the top of the list with the next incident, or stop."""
+        """Enable or disable the responder. Once enabled, it starts from the first step."""
         self._runbook = Runbook(self._services) if on else None
 
     async def watch(self) -> None:
-        """Look every second, for ever."""
+        """Evaluate the runbook every second until cancelled."""
         while True:
             await asyncio.sleep(EVERY_S)
             if self._runbook is not None:
@@ -125,7 +131,7 @@ class RunbookResponder:
             else:
                 done = await self._floor.restart(slot, action.generation)
         except OSError:
-            return  # The fleet is stopping, or the process could not be started: the next step comes.
+            return  # The fleet is stopping or the process failed to start. Continue with the next step.
         if done is not None:
             self.steps += 1
             if self._note is not None:

@@ -1,7 +1,7 @@
-"""What customers want and when: drawn from a seed, whatever the shop answers (pure).
+"""Generates the schedule of customer requests from a seed. No I/O.
 
-Open loop: a slow shop does not slow its customers down, and latency counts from the moment in
-which a customer meant to ask (no coordinated omission).
+The load is open-loop: a slow shop does not reduce the request rate. Latency is measured from each
+request's scheduled time, which avoids coordinated omission.
 """
 
 import random
@@ -16,14 +16,14 @@ class Visit(msgspec.Struct, frozen=True):
     """One customer's request."""
 
     after_s: float
-    """When it is meant to start, counted from the first one."""
+    """The scheduled start time, in seconds after the first visit."""
     order: Order | None
-    """What he buys; None when he only looks."""
+    """The order to place, or None if the customer only browses."""
     item: int
 
 
 def visits(prefix: str, rate: float, checkout_permille: int, seed: int) -> Iterator[Visit]:
-    """Visits without end, ``rate`` a second, evenly apart with a jitter of half a gap."""
+    """Yield visits indefinitely at ``rate`` per second, with a jitter of half the interval."""
     chance = random.Random(f"{prefix}:{seed}")
     number = 0
     while True:
@@ -37,7 +37,7 @@ def visits(prefix: str, rate: float, checkout_permille: int, seed: int) -> Itera
 
 
 def probes(number: int) -> Visit:
-    """The SLO probe's visit with that number: five a second, one of them without a purchase."""
+    """Return the SLO probe's visit ``number``. There are five per second, and one only browses."""
     item = 1 + number % ITEMS
     order = None if number % 5 == 2 else Order(f"probe-{number}", item, f"probe-{number % 10}")
     return Visit(number / 5, order, item)

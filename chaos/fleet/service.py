@@ -1,4 +1,4 @@
-"""One of the shop's six services, as a process: ``python -m chaos.fleet.service --name cart …``."""
+"""The process of one shop service: ``python -m chaos.fleet.service --name cart …``."""
 
 import argparse
 import asyncio
@@ -28,16 +28,16 @@ from engine.codec import Malformed
 from engine.paths import DOOR
 
 CALL_TIMEOUT_S = {"gateway": 2.5, "orders": 1.0}
-"""The outer call outlasts the two inner ones, so that the innermost failure is the one reported."""
+"""The outer timeout exceeds the two inner ones combined, so that the innermost failure is reported."""
 DRAIN_S = 2.0
-"""How long requests in flight may take to finish when the service is told to stop."""
+"""Time that in-flight requests get to finish when the service is stopped."""
 
 
 class Meter:
-    """What a service counts of itself."""
+    """The request metrics that a service reports about itself."""
 
     def __init__(self, service: str, release: str) -> None:
-        """Count for one run of ``service``."""
+        """Start the metrics for one process instance of ``service``."""
         self._info = {"service": service, "release": release}
         self._started = time.time()
         self._latency = Histogram()
@@ -47,7 +47,7 @@ class Meter:
         self._errors = 0
 
     def begin(self) -> None:
-        """One request has come."""
+        """Record the start of a request."""
         self._work(1)
 
     def _work(self, more: int) -> None:
@@ -57,14 +57,14 @@ class Meter:
         self._at_work += more
 
     def count(self, status: int, seconds: float) -> None:
-        """One request was answered."""
+        """Record a completed request."""
         self._work(-1)
         self._requests += 1
         self._errors += status >= 500
         self._latency.observe(seconds)
 
     def page(self) -> str:
-        """The counters as Prometheus text."""
+        """Return the metrics as Prometheus text."""
         latency, busy = "service_latency_seconds", "service_busy_seconds_total"
         self._work(0)
         return page(
@@ -95,13 +95,16 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 UNMEASURED = ("/health", "/metrics", "/tuned/")
-"""What no customer asks for."""
+"""Path prefixes of internal endpoints, which are left out of the metrics."""
 
 
 def measured(
     meter: Meter, spans: Spans, log: Logbook, step: Step, gate: Gate | None = None
 ) -> Middleware:
-    """A middleware: each business request passes the gate and the release's step; it is counted, logged, traced."""
+    """Return middleware that applies admission control and the release hook to customer requests.
+
+    It also counts and traces each request, and logs failures.
+    """
 
     @web.middleware
     async def middleware(request: web.Request, handler: Handler) -> web.StreamResponse:
@@ -135,7 +138,7 @@ def measured(
             status = error.status
             raise
         except Exception as error:
-            # The edge of the service: whatever its code raises becomes one log line and a 500.
+            # Catch-all: any exception from the service's code becomes one log line and a 500.
             log.write(
                 "error",
                 "request failed",
@@ -156,16 +159,16 @@ def measured(
 
 
 def _route(request: web.Request) -> str:
-    """Method and route of a request: a pattern of ours, never what a customer put into it."""
+    """Return the request's method and route pattern, without any user-supplied path values."""
     resource = request.match_info.route.resource
     return f"{request.method} {resource.canonical if resource is not None else 'unknown'}"
 
 
 async def serve(name: str, release: str, fleet: Path, ready_fd: int, number: int = 1) -> None:
-    """Serve until told to stop.
+    """Serve requests until SIGTERM or SIGINT.
 
     Raises:
-        Malformed: there is no such release, or no wiring to read.
+        Malformed: The release does not exist, or the wiring file is unreadable.
     """
     step = step_of(name, release)
     if step is None:

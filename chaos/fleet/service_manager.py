@@ -1,7 +1,7 @@
-"""The services of the fleet: which run of each is there, and how one is started, ended, replaced.
+"""The shop's service manager: starts, stops and replaces each service's process instance.
 
-Like a kubelet without its restarts: a service that dies stays dead until somebody who may asks
-for it. Operations on one service happen one after the other.
+It works like a kubelet without automatic restarts: a dead service stays down until an authorised
+client restarts it. Operations on the same service are serialised.
 """
 
 import asyncio
@@ -36,9 +36,9 @@ from engine.process.fork_server import ForkServer
 from engine.vocabulary import Generation, ServiceName
 
 READY_WITHIN_S = 10.0
-"""How long a new run has to answer; the actuator's patience rests on it."""
+"""Time that a new process instance has to become ready. The actuator's timeout is based on it."""
 ALL_READY_WITHIN_S = 30.0
-"""How long each has when the whole fleet starts at once; one that ends is noticed at once."""
+"""Readiness timeout per service when the whole fleet starts. An exit is detected immediately."""
 STOP_GRACE_S = 2.5
 HEALTH_WITHIN_S = 0.5
 REMEMBERED_CHANGES = 16
@@ -47,32 +47,32 @@ POLL_S = 0.05
 
 
 class Slot:
-    """One service of the fleet."""
+    """The state of one service: its port, current process and release history."""
 
     def __init__(self, spec: ServiceSpec, port: int) -> None:
-        """The service ``spec`` on ``port``, not started yet."""
+        """Create the state for the service ``spec`` on ``port``, without starting it."""
         self.spec = spec
         self.port = port
         self.lock = asyncio.Lock()
         self.run: Run | None = None
         self.changes: deque[ReleaseChange] = deque(maxlen=REMEMBERED_CHANGES)
         self.uses: tuple[Use, ...] = ()
-        """What the run ``counted_pid`` used when it was last counted."""
+        """The resource usage last measured for the process ``counted_pid``."""
         self.counted_ms = self.counted_pid = 0
 
     @property
     def release(self) -> str:
-        """The release that is live, or was when it died."""
+        """The live release, or the last one if the service is down."""
         return self.changes[-1].release if self.changes else self.spec.release
 
     @property
     def generation(self) -> Generation | None:
-        """The current run, or the last one when it is gone."""
+        """The current process instance, or the last one if the service is down."""
         return self.run.generation if self.run else None
 
 
 class Floor:
-    """All services, by name."""
+    """Manages all services of the demo shop, by name."""
 
     def __init__(
         self,
@@ -82,7 +82,7 @@ class Floor:
         clock: Clock,
         forks: ForkServer,
     ) -> None:
-        """Nothing runs yet."""
+        """Set up the services without starting them."""
         self._forks = forks
         self._paths = paths
         self._clock = clock
@@ -100,13 +100,13 @@ class Floor:
         self._stopping = False
 
     def customers(self) -> Customers:
-        """Others than those who use its services already."""
+        """Return a new traffic generator for this fleet, separate from any that is already running."""
         return Customers(self._paths, self._forks)
 
-    # --- what is there --------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def status(self) -> FleetStatus:
-        """All services as they are now."""
+        """Return the current status of all services."""
         return FleetStatus(
             tuple(
                 ServiceStatus(
@@ -124,7 +124,7 @@ class Floor:
         )
 
     def dials(self, slot: Slot) -> tuple[Dial, ...]:
-        """What of a service can be turned."""
+        """Return a service's adjustable runtime parameters."""
         ways = self.ways.dials(slot.spec.name)
         match slot.spec.kind:
             case "redis":
@@ -136,7 +136,7 @@ class Floor:
                 return ways
 
     def _uses(self, slot: Slot) -> tuple[Use, ...]:
-        """What the run uses of what it may; counted at most twice a second, whoever asks."""
+        """Return the process's resource usage and limits, measured at most twice a second."""
         if slot.run is None or not slot.run.alive:
             return ()
         now_ms = self._clock.unix_ms()
@@ -147,11 +147,11 @@ class Floor:
         return slot.uses
 
     def slot(self, service: str) -> Slot | None:
-        """The service of that name."""
+        """Return the state of the named service, or None if there is no such service."""
         return self.slots.get(ServiceName(service))
 
     async def healthy(self, slot: Slot) -> bool:
-        """Whether the service answers its health question."""
+        """Check whether the service passes its health check."""
         if slot.run is None or not slot.run.alive:
             return False
         match slot.spec.kind:
@@ -165,17 +165,17 @@ class Floor:
                 except OSError:
                     return False
 
-    # --- what can be done -----------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
     async def start(self, slot: Slot) -> bool:
-        """Start the first run of a service, with all others; whether it came to answer in time."""
+        """Start a service during fleet startup. Return whether it became ready in time."""
         async with slot.lock:
             return await self._start(slot, slot.release, ALL_READY_WITHIN_S)
 
     async def restart(self, slot: Slot, named: Generation | None = None) -> bool | None:
-        """End the current run and start a new one of the same release.
+        """Stop the current process instance and start a new one of the same release.
 
-        Gives None, and does nothing, when ``named`` is not the current run any more.
+        Do nothing and return None if ``named`` is no longer the current process instance.
         """
         async with slot.lock:
             if named is not None and named != slot.generation:
@@ -183,9 +183,11 @@ class Floor:
             return await self._renew(slot)
 
     async def revive(self, slot: Slot) -> bool:
-        """Start a new run in place of one that is gone or does not answer; whether one answers now.
+        """Restart the service if it is down or unresponsive.
 
-        A run that somebody is just starting is waited for, and left alone when it answers.
+        Return whether it is healthy afterwards.
+
+        If a start is already in progress, wait for it and keep that instance if it is healthy.
         """
         async with slot.lock:
             return await self.healthy(slot) or await self._renew(slot)
@@ -193,10 +195,10 @@ class Floor:
     async def deploy(
         self, slot: Slot, release: str, named: Generation | None = None
     ) -> bool | None:
-        """Let another release go live; the former one answers until the new one does.
+        """Deploy a release. The old process instance keeps serving until the new one is ready.
 
-        Gives None, and does nothing, when ``named`` is not the current run any more; false when
-        the new one did not come up, and the former one is still there.
+        Do nothing and return None if ``named`` is no longer the current process instance. Return
+        False if the new instance did not start, in which case the old one keeps running.
         """
         async with slot.lock:
             if named is not None and named != slot.generation:
@@ -214,9 +216,9 @@ class Floor:
             return await self._answers(slot)
 
     async def kill(self, slot: Slot) -> tuple[Generation, bool] | None:
-        """End the current run with SIGKILL: which one, and whether it is really gone.
+        """Send SIGKILL to the service. Return the process instance and whether it has exited.
 
-        Gone is: the kernel reports signal 9, and connections are refused.
+        It counts as exited when the kernel reports signal 9 and connections are refused.
         """
         async with slot.lock:
             run = slot.run
@@ -230,7 +232,7 @@ class Floor:
                 return run.generation, False
 
     async def stop(self) -> None:
-        """End everything, the stores last; nothing can be started any more."""
+        """Stop all services, the database and cache last, and reject further starts."""
         self._stopping = True
         await self.instances.stop()
         kinds = {slot.spec.kind for slot in self.slots.values()}
@@ -243,15 +245,15 @@ class Floor:
                 )
             )
 
-    # --- inside ---------------------------------------------------------------------------------
+    # --- internals --------------------------------------------------------------------------------
 
     async def _one_more(self, service: str, number: int) -> Serving:
-        """Start another run beside those that a service has."""
+        """Start an additional instance of a service."""
         slot = self.slots[ServiceName(service)]
         return await self._serve(slot, slot.release, number)
 
     async def _serve(self, slot: Slot, release: str, number: int = 1) -> Serving:
-        """Start a run of one of the shop's own services."""
+        """Start a process instance of one of the shop's HTTP services."""
         self._check_open()
         name, paths = slot.spec.name, self._paths
         arguments = ("--name", name, "--release", release, "--fleet", str(paths.fleet))
@@ -265,7 +267,7 @@ class Floor:
         )
 
     async def _store(self, slot: Slot, release: str) -> Run:
-        """Start a run of a store; its lines become lines of its log."""
+        """Start PostgreSQL or Redis, with its output converted to the service's log."""
         self._check_open()
         store = self.postgres if slot.spec.kind == "postgres" else self.redis
         log = Logbook(self._paths.fleet_log(slot.spec.name), slot.spec.name, slot.spec.release)
@@ -298,7 +300,8 @@ class Floor:
             if await self.healthy(slot):
                 return True
             if not run.alive:
-                # After a SIGKILL its shared memory stays in use until the last child is gone.
+                # Retry: after a SIGKILL, the shared memory stays in use until the last child has
+                # exited.
                 slot.run = run = await self._store(slot, release)
             await asyncio.sleep(POLL_S)
         return False
@@ -317,5 +320,5 @@ class Floor:
 
 
 def known_release(slot: Slot, release: str) -> bool:
-    """Whether ``release`` of this service exists."""
+    """Check whether the service has a release named ``release``."""
     return step_of(slot.spec.name, release) is not None

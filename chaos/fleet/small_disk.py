@@ -1,7 +1,7 @@
-"""A small disk under a table of the shop's database, and how it is filled.
+"""Simulates a full disk under one table of the shop's database.
 
-It is a file system in memory below the fleet's own folder, so only root can make one. What it holds beside
-the table is ballast; without that there is room again.
+The disk is a tmpfs in the fleet's directory, so creating it requires root. A ballast file takes up
+the space that the table does not use. Deleting that file frees the space.
 """
 
 import asyncio
@@ -22,18 +22,18 @@ PIECE = b"\0" * 4_096
 
 
 class SmallDisk:
-    """One disk for one database."""
+    """A small tmpfs that holds one table of a database."""
 
     def __init__(self, fleet: Path, postgres: Postgres) -> None:
-        """Keep it below ``fleet``; there is none yet."""
+        """Use a mount point in the directory ``fleet``. Nothing is mounted yet."""
         self._folder = fleet / "disk"
         self._postgres = postgres
 
     async def fill(self) -> None:
-        """Move the table there, and leave room for nothing else.
+        """Mount the disk, move the table onto it and fill the remaining space.
 
         Raises:
-            OSError: the disk cannot be made, or the database cannot be reached.
+            OSError: The disk cannot be mounted, or the database is unreachable.
         """
         self._folder.mkdir(exist_ok=True)
         owner = pwd.getpwnam(UNPRIVILEGED_USER)
@@ -44,7 +44,7 @@ class SmallDisk:
         os.chown(space, owner.pw_uid, owner.pw_gid)
         await self._say(
             f"create tablespace {SPACE} location '{space}'",
-            # Its pages count as full early, so the next few orders need a new one.
+            # A low fill factor makes pages fill up early, so the next few orders need a new page.
             f"alter table {TABLE} set (fillfactor = 10)",
             f"alter table {TABLE} set tablespace {SPACE}",
         )
@@ -53,8 +53,8 @@ class SmallDisk:
                 pass
 
     async def is_full(self) -> bool:
-        """Whether the database finds no room there."""
-        import asyncpg  # The orchestrator starts others before it loads this.
+        """Check whether a test write to the disk fails for lack of space."""
+        import asyncpg  # Imported late, so that the orchestrator can start other processes first.
 
         connection = await self._postgres.connect()
         try:
@@ -70,10 +70,10 @@ class SmallDisk:
         return False
 
     async def remove(self) -> None:
-        """Make room, move the table back, and have no such disk any more; harmless when repeated.
+        """Free the space, move the table back and unmount the disk. Idempotent.
 
         Raises:
-            OSError: the database cannot be reached; there is room all the same.
+            OSError: The database is unreachable. The space is freed anyway.
         """
         self._ballast.unlink(missing_ok=True)
         if not self._folder.is_mount():
@@ -99,8 +99,8 @@ class SmallDisk:
 
 
 def mounts_below(folder: Path, mountinfo: str) -> list[Path]:
-    """Where something is mounted in ``folder`` or is it itself, the deepest first (pure)."""
-    # proc(5): the fifth field is the mount point, with blanks as octal numbers.
+    """Return the mount points at or below ``folder``, deepest first. No I/O."""
+    # proc(5): the fifth field is the mount point, with spaces escaped in octal.
     points = [line.split(" ")[4] for line in mountinfo.splitlines() if line.count(" ") > 4]
     paths = [Path(point.replace("\\040", " ")) for point in points]
     found = [path for path in paths if path == folder or folder in path.parents]
@@ -108,7 +108,7 @@ def mounts_below(folder: Path, mountinfo: str) -> list[Path]:
 
 
 def unmount_below(folder: Path) -> None:
-    """Take away what a killed fleet has left mounted in its own folder."""
+    """Unmount everything at or below ``folder``, such as mounts left by a killed fleet."""
     if os.geteuid() != 0:
         return
     with suppress(OSError):

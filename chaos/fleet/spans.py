@@ -1,8 +1,8 @@
-"""The spans of one service's requests, as OTLP: who called whom, for how long, and what failed (pure).
+"""Records a service's requests as OTLP spans, with parent, duration and error status. No I/O.
 
-The context travels in the ``traceparent`` header (W3C Trace Context, level 1) and, within a service,
-in a context variable; what comes in malformed begins a new trace. Sent in OTLP's JSON form, which
-needs no more than what encodes everything else here.
+Trace context is propagated in the ``traceparent`` header (W3C Trace Context, level 1) and, within a
+service, in a context variable. A malformed header starts a new trace. Spans are encoded as OTLP
+JSON, which needs no additional library.
 """
 
 import random
@@ -14,32 +14,35 @@ import msgspec
 
 TRACEPARENT = "traceparent"
 MAX_WAITING = 2_048
-"""Finished spans that nobody has fetched; the oldest are dropped and counted."""
+"""Maximum number of finished spans awaiting export.
+
+Beyond it, the oldest are dropped and counted.
+"""
 KIND_SERVER = 2
 STATUS_ERROR = 2
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}\Z")
 
 
 class Span(msgspec.Struct, frozen=True):
-    """A request under way."""
+    """The trace context of a request in progress."""
 
     trace_id: str
     span_id: str
     parent_id: str
-    """Empty at the root."""
+    """ID of the parent span. Empty for a root span."""
 
     @property
     def traceparent(self) -> str:
-        """What a call made on behalf of this request carries."""
+        """The ``traceparent`` header value for calls made on behalf of this request."""
         return f"00-{self.trace_id}-{self.span_id}-01"
 
 
 current: ContextVar[Span | None] = ContextVar("current span", default=None)
-"""The request that this task works for."""
+"""The span of the request that the current task is handling."""
 
 
 class Spans:
-    """Begins and ends the spans of one run of a service, and keeps those that wait to be sent."""
+    """Starts and ends the spans of one service instance, and buffers them for export."""
 
     def __init__(self, service: str, release: str, rng: random.Random) -> None:
         self.dropped = 0
@@ -53,7 +56,7 @@ class Spans:
         self._waiting: deque[dict[str, object]] = deque(maxlen=MAX_WAITING)
 
     def begin(self, traceparent: str) -> Span:
-        """The span of a request that came with ``traceparent``, which may be empty."""
+        """Start a span for a request with the header value ``traceparent``, which may be empty."""
         match = _TRACEPARENT.match(traceparent)
         span_id = f"{self._rng.getrandbits(64) or 1:016x}"
         if match is None:
@@ -61,7 +64,7 @@ class Spans:
         return Span(match[1], span_id, match[2])
 
     def end(self, span: Span, name: str, began_ns: int, ended_ns: int, *, error: bool) -> None:
-        """Keep a finished span; ``name`` is a route, never what a user put into it."""
+        """Buffer a finished span. ``name`` must be a route pattern, never user input."""
         self.dropped += len(self._waiting) == MAX_WAITING
         row: dict[str, object] = {
             "traceId": span.trace_id,
@@ -78,7 +81,7 @@ class Spans:
         self._waiting.append(row)
 
     def take(self) -> bytes | None:
-        """An export request with everything that waits; None when nothing does."""
+        """Empty the buffer and return its spans as an OTLP export request, or None if there are none."""
         if not self._waiting:
             return None
         rows = list(self._waiting)

@@ -1,6 +1,6 @@
-"""What the shop's stores tell of themselves beside their processes, and what can be done inside of them.
+"""Monitors and administers the shop's PostgreSQL and Redis.
 
-PostgreSQL says which session others wait for, Redis how much it may keep and whether that is used.
+It reads blocking sessions from PostgreSQL, and the memory limit and usage from Redis.
 """
 
 import asyncio
@@ -14,13 +14,19 @@ from engine.vocabulary import Knob
 EVERY_S = 1.0
 WITHIN_S = 2.0
 LOOKS, LOOK_EVERY_S = 20, 0.1
-"""Whether a session that was told to end has ended."""
+"""Number and interval of the checks that a terminated session has ended."""
 FULL = 0.97
-"""Of what it may keep; Redis refuses what would go beyond, and its last keys are small."""
+"""Fraction of its memory limit at which Redis counts as full.
+
+Redis rejects writes that would exceed the limit, and the last keys that fit are small.
+"""
 MOST_HELD = 0.85
-"""Of all connections: where one client has most of so many, the others do without."""
+"""Fraction of all connections.
+
+Above it, a client that holds most of the used connections is starving the others.
+"""
 MOST_CACHE_MB = 4 * CACHE_MB
-"""The machine has no more to give."""
+"""The largest cache size that the machine can provide."""
 BLOCKERS = """
 select b.pid, b.backend_start, b.xact_start, count(*) as waiting
 from pg_stat_activity w
@@ -30,7 +36,7 @@ where w.wait_event_type = 'Lock' and b.xact_start < now() - interval '1 second'
 and cardinality(pg_blocking_pids(b.pid)) = 0
 group by 1, 2, 3 order by 4 desc limit $1
 """
-"""Those at the head of a queue; nothing in the shop itself works as long as a second."""
+"""Query for the root blockers of lock queues. No transaction of the shop itself lasts a second."""
 END = """
 select pg_terminate_backend(pid) from pg_stat_activity
 where pid = $1 and floor(extract(epoch from backend_start) * 1000)::bigint = $2
@@ -41,7 +47,7 @@ select usename as client, min(backend_start) as backend_start, max(backend_start
 from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()
 group by 1 order by count(*) desc limit 1
 """
-"""Who has most of a database's connections, how many, and how many are in use."""
+"""Query for the client with the most connections, its connection count and the total in use."""
 END_CLIENT = """
 select pg_terminate_backend(pid) from pg_stat_activity where usename = $1
 and (select floor(extract(epoch from min(backend_start)) * 1000)::bigint
@@ -58,34 +64,33 @@ where pid = $1 and floor(extract(epoch from backend_start) * 1000)::bigint = $2
 
 
 class StoreKeeper:
-    """Looks into both stores every second, and acts on them when told to."""
+    """Polls PostgreSQL and Redis every second, and runs administrative actions on request."""
 
     def __init__(self, postgres: Postgres, redis: Redis) -> None:
-        """Nothing is known yet."""
         self._postgres = postgres
         self._redis = redis
         self._connection: Any = None  # asyncpg has no types
         self._asking = asyncio.Lock()
         self.blockers: tuple[Blocker, ...] = ()
-        """Those at the head of a queue; and who holds most, where there is no connection left."""
+        """The sessions at the head of lock queues, plus the top client if connections are running out."""
         self._cache_mb = CACHE_MB
         self._is_full = False
 
     @property
     def dials(self) -> tuple[Dial, ...]:
-        """What of the cache can be turned."""
+        """The cache's adjustable runtime parameter: its memory limit."""
         larger = min(2 * self._cache_mb, MOST_CACHE_MB)
         may_be = (str(larger),) if larger > self._cache_mb else ()
         return (Dial(Knob.CACHE_MB, str(self._cache_mb), may_be, is_full=self._is_full),)
 
     async def watch(self) -> None:
-        """Look every second, for ever."""
+        """Poll both data stores every second until cancelled."""
         while True:
             await asyncio.sleep(EVERY_S)
             await asyncio.gather(self.look_for_blockers(), self.look_at_cache())
 
     async def look_for_blockers(self) -> None:
-        """Ask PostgreSQL who keeps others waiting; nobody is known while it does not answer."""
+        """Refresh ``blockers`` from PostgreSQL. It is empty while PostgreSQL does not respond."""
         found = await self._ask(BLOCKERS, MAX_BLOCKERS)
         self.blockers = tuple(
             Blocker(
@@ -102,7 +107,7 @@ class StoreKeeper:
                 self.blockers += (Blocker(row["client"], began_ms, 0, newest_ms),)
 
     async def look_at_cache(self) -> None:
-        """Ask Redis how much it may keep, and keeps."""
+        """Refresh the cache's memory limit and usage from Redis."""
         memory = await self._redis.memory()
         if memory is not None:
             used, most = memory
@@ -110,9 +115,9 @@ class StoreKeeper:
             self._is_full = used >= FULL * most
 
     async def end_session(self, session: str, started_ms: int) -> bool | None:
-        """End one session, or all of one client; None when it is not there any more.
+        """Terminate one session, or all sessions of one client.
 
-        False when nobody can tell.
+        Return True on success, None if the session no longer exists, and False if the outcome is unknown.
         """
         is_there, end, meant = _statements(session, started_ms)
         there = await self._ask(is_there, *meant)
@@ -131,23 +136,23 @@ class StoreKeeper:
         return left is not None and not left
 
     async def has_session(self, session: str, started_ms: int) -> bool | None:
-        """Whether a session is there; None when nobody can tell."""
+        """Check whether a session exists. Return None if PostgreSQL does not respond."""
         is_there, _, meant = _statements(session, started_ms)
         found = await self._ask(is_there, *meant)
         return None if found is None else bool(found)
 
     async def runs_session(self, process: int) -> bool:
-        """Whether a session with that process is there, whenever it began."""
+        """Check whether a session with that process ID exists, regardless of its start time."""
         return bool(await self._ask("select 1 from pg_stat_activity where pid = $1", process))
 
     async def log_off(self, role: str) -> None:
-        """End all sessions of an account."""
+        """Terminate all sessions of a database role."""
         await self._ask(
             "select pg_terminate_backend(pid) from pg_stat_activity where usename = $1", role
         )
 
     async def resize_cache(self, megabytes: str) -> bool | None:
-        """Let the cache keep so much; None where that is no size that it may have."""
+        """Set the cache's memory limit. Return success, or None if the size is not allowed."""
         if not megabytes.isdecimal() or not CACHE_MB <= int(megabytes) <= MOST_CACHE_MB:
             return None
         done = await self._redis.resize(int(megabytes))
@@ -161,8 +166,8 @@ class StoreKeeper:
         return done
 
     async def _ask(self, statement: str, *arguments: int | str) -> list[Any] | None:
-        """The rows that PostgreSQL answers; None when it does not."""
-        import asyncpg  # The orchestrator starts others before it loads this.
+        """Run a statement and return its rows, or None if it fails or times out."""
+        import asyncpg  # Imported late, so that the orchestrator can start other processes first.
 
         async with self._asking:
             try:
@@ -175,14 +180,14 @@ class StoreKeeper:
                 return None
 
     def close(self) -> None:
-        """Leave PostgreSQL."""
+        """Close the connection to PostgreSQL."""
         if self._connection is not None:
             self._connection.terminate()
             self._connection = None
 
 
 def _statements(session: str, started_ms: int) -> tuple[str, str, tuple[int | str, int]]:
-    """How to look for a session or a client, how to end it, and which one is meant."""
+    """Return the lookup query, the termination query and their arguments for a session or client."""
     if session.isdecimal():
         return IS_THERE, END, (int(session), started_ms)
     return IS_CLIENT_THERE, END_CLIENT, (session, started_ms)

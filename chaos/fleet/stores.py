@@ -1,8 +1,8 @@
-"""PostgreSQL and Redis as plain processes, from the wheels that bring their binaries.
+"""Runs PostgreSQL and Redis as plain processes, using the binaries from Python wheels.
 
-Durability: ``synchronous_commit`` stays on, so a commit is in the operating system's hands before
-it is acknowledged; ``fsync`` is off, because a killed server, unlike a lost machine, loses
-nothing of what the operating system holds. Redis keeps baskets only and persists nothing.
+Durability: ``synchronous_commit`` is on, so a commit is written to the operating system before it
+is acknowledged. ``fsync`` is off, because that data survives a killed server, though not the loss
+of the machine. Redis holds only carts and persists nothing.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ from engine.process.server_binaries import postgres_folder, redis_server
 
 MAX_CONNECTIONS = 32
 CONNECTIONS_FOR_ALL = MAX_CONNECTIONS - 3
-"""PostgreSQL keeps three for its superuser, who is to mend it."""
+"""Connections available to ordinary roles. PostgreSQL reserves three for superuser repairs."""
 POSTGRES_SETTINGS = {
     "listen_addresses": LOOPBACK,
     "unix_socket_directories": "",
@@ -32,7 +32,8 @@ POSTGRES_SETTINGS = {
     "max_wal_senders": "0",
     "max_connections": str(MAX_CONNECTIONS),
     "shared_buffers": "16MB",
-    # Shared memory in files of the data folder: nothing is left in /dev/shm when it is killed.
+    # Keep shared memory in files in PostgreSQL's data directory, so that a kill leaves nothing in
+    # /dev/shm.
     "dynamic_shared_memory_type": "mmap",
     "max_parallel_workers": "0",
     "max_logical_replication_workers": "0",
@@ -42,11 +43,11 @@ POSTGRES_SETTINGS = {
 }
 CONNECT_WITHIN_S = 1
 CACHE_MB = 64
-"""What Redis may keep at first: all baskets of ten minutes, thirty times over."""
+"""Initial memory limit of Redis: 30 times what ten minutes of carts need."""
 
 
 def closed_folder(path: Path) -> Path | None:
-    """The folder on the way to ``path`` that PostgreSQL's unprivileged user may not enter, if any."""
+    """Return a parent directory of ``path`` that PostgreSQL's unprivileged user cannot enter, if any."""
     if os.geteuid() != 0:
         return None
     closed = (folder for folder in path.resolve().parents if not folder.stat().st_mode & 0o001)
@@ -54,10 +55,11 @@ def closed_folder(path: Path) -> Path | None:
 
 
 def within_reach(binaries: Path, fleet: Path) -> Path:
-    """``binaries``, or a copy of the installation below ``fleet`` when ``nobody`` cannot get there.
+    """Return ``binaries``, or a copy under ``fleet`` if the user ``nobody`` cannot access them.
 
-    A checkout of root's often lies below a folder that is closed to others. The copy takes 38 MB
-    and a tenth of a second; its libraries keep their place relative to it, where it looks for them.
+    A checkout owned by root is often inside a directory that other users cannot enter. The copy
+    takes 38 MB and 0.1 s. It preserves the relative location of the libraries, which the binaries
+    rely on.
     """
     if closed_folder(binaries / "postgres") is None:
         return binaries
@@ -74,13 +76,13 @@ def within_reach(binaries: Path, fleet: Path) -> Path:
 
 
 class Postgres:
-    """A PostgreSQL of our own, in a folder below the fleet's."""
+    """The shop's PostgreSQL server, with its data under the fleet's directory."""
 
     def __init__(self, fleet: Path, wiring: Wiring) -> None:
-        """Keep its data below ``fleet``.
+        """Locate the binaries and use a data directory under ``fleet``.
 
         Raises:
-            Malformed: there is no PostgreSQL, or it cannot reach its files.
+            Malformed: PostgreSQL is not installed, or cannot access its files.
         """
         folder = postgres_folder()
         if folder is None:
@@ -96,10 +98,10 @@ class Postgres:
         self._binaries = within_reach(folder, fleet)
 
     async def initialise(self, output: int) -> None:
-        """Make a new, empty cluster in place of whatever lies there.
+        """Create an empty database cluster, replacing any existing one.
 
         Raises:
-            Malformed: initdb failed; its reason is in the log.
+            Malformed: initdb failed. The reason is in its log.
         """
         shutil.rmtree(self._data, ignore_errors=True)
         self._data.mkdir(mode=0o700)
@@ -122,21 +124,22 @@ class Postgres:
         password.unlink()
 
     def launch(self) -> Launch:
-        """How to start it."""
+        """Return the command and options that start the server."""
         settings = [f"--{name}={value}" for name, value in POSTGRES_SETTINGS.items()]
         port = self._wiring.services["postgres"]
         binary = str(self._binaries / "postgres")
         return Launch(
             (binary, "-D", str(self._data / "data"), "-p", str(port), *settings),
             unprivileged=True,
-            # An immediate shutdown takes its children along and removes its shared memory.
+            # SIGQUIT is an immediate shutdown, which also stops the children and frees shared
+            # memory.
             death_signal=signal.SIGQUIT,
             stop_signal=signal.SIGINT,
         )
 
     async def answers(self, database: str = DATABASE) -> bool:
-        """Whether it answers a query."""
-        import asyncpg  # The orchestrator starts others before it loads this.
+        """Check whether the server responds to a query."""
+        import asyncpg  # Imported late, so that the orchestrator can start other processes first.
 
         try:
             connection = await self.connect(database)
@@ -151,7 +154,7 @@ class Postgres:
         return True
 
     async def connect(self, database: str = DATABASE, user: str = DATABASE):  # type: ignore[no-untyped-def]  # noqa: ANN201 -- asyncpg has no types
-        """A connection straight to it, past the proxies."""
+        """Open a direct connection to the server, bypassing the proxies."""
         import asyncpg
 
         return await asyncpg.connect(
@@ -165,7 +168,7 @@ class Postgres:
         )
 
     async def fill(self) -> None:
-        """Make the shop's database, its tables and its goods."""
+        """Create the shop's database, tables, roles and items."""
         connection = await self.connect("postgres")
         try:
             await connection.execute(f"create database {DATABASE}")
@@ -175,7 +178,8 @@ class Postgres:
         try:
             await connection.execute(SCHEMA)
             for role in (*ROLES, OUTSIDER):
-                # Fresh for this run and hexadecimal: nobody else writes into this statement.
+                # Safe to interpolate: the password is a hexadecimal string generated for this
+                # fleet.
                 password = self._wiring.postgres_password
                 await connection.execute(
                     f"create role {role} login password '{password}' in role {DATABASE}"
@@ -186,13 +190,13 @@ class Postgres:
 
 
 class Redis:
-    """A Redis of our own, in a folder below the fleet's."""
+    """The shop's Redis server, with its files under the fleet's directory."""
 
     def __init__(self, fleet: Path, wiring: Wiring) -> None:
-        """Keep its configuration below ``fleet``.
+        """Locate the binary and use a configuration directory under ``fleet``.
 
         Raises:
-            Malformed: there is no Redis.
+            Malformed: Redis is not installed.
         """
         binary = redis_server()
         if binary is None:
@@ -202,7 +206,7 @@ class Redis:
         self._wiring = wiring
 
     def launch(self) -> Launch:
-        """How to start it; writes its configuration, which holds a password."""
+        """Write the configuration file, which contains a password, and return the start command."""
         self._folder.mkdir(mode=0o700, exist_ok=True)
         configuration = self._folder / "redis.conf"
         configuration.touch(mode=0o600)
@@ -210,17 +214,17 @@ class Redis:
             f"bind {LOOPBACK}\nport {self._wiring.services['redis']}\n"
             f"requirepass {self._wiring.redis_password}\n"
             f'dir "{self._folder}"\nsave ""\nappendonly no\n'
-            # A basket is not given up for another one: what finds no room is refused.
+            # Never evict one cart for another: reject writes when memory is full.
             f"maxmemory {CACHE_MB}mb\nmaxmemory-policy noeviction\n"
         )
         return Launch((self._binary, str(configuration)))
 
     async def answers(self) -> bool:
-        """Whether it answers a PING."""
+        """Check whether the server responds to PING."""
         return await self.say("PING") == b"+PONG"
 
     async def memory(self) -> tuple[int, int] | None:
-        """Bytes that it uses, of how many; None when it does not answer."""
+        """Return the used memory and the memory limit in bytes, or None if there is no response."""
         told = await self.say("INFO", "memory")
         if told is None:
             return None
@@ -228,15 +232,15 @@ class Redis:
         return int(fields[b"used_memory"]), int(fields[b"maxmemory"])
 
     async def resize(self, megabytes: int) -> bool:
-        """Let it keep so much."""
+        """Set the memory limit. Return whether that succeeded."""
         return await self.say("CONFIG", "SET", "maxmemory", f"{megabytes}mb") == b"+OK"
 
     async def flush(self) -> bool:
-        """Empty it."""
+        """Delete all keys. Return whether that succeeded."""
         return await self.say("FLUSHALL") == b"+OK"
 
     async def say(self, *words: str) -> bytes | None:
-        """What it answers to one command; None when it does not."""
+        """Send one command and return the reply, or None if there is none."""
         try:
             async with asyncio.timeout(CONNECT_WITHIN_S):
                 port = self._wiring.services["redis"]
@@ -256,7 +260,7 @@ class Redis:
 
 
 def _command(*words: str) -> bytes:
-    """A command as Redis reads it (RESP 2): the number of words, then each with its length."""
+    """Encode a command in RESP 2: the argument count, then each argument with its length."""
     parts = [f"*{len(words)}\r\n".encode()]
     parts += [b"$%d\r\n%s\r\n" % (len(data), data) for data in map(str.encode, words)]
     return b"".join(parts)

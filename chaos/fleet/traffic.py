@@ -1,4 +1,4 @@
-"""The fleet's customers as seen by its orchestrator: the load generator and the SLO probe."""
+"""The orchestrator's control of customer traffic: the load generator and the SLO probe."""
 
 import time
 from pathlib import Path
@@ -15,24 +15,27 @@ READY_WITHIN_S = 10.0
 
 
 def customer_seconds(paths: RunPaths) -> tuple[Path, Path]:
-    """Where the usual customers are counted each second, and where those are who come besides."""
+    """Return the paths of the per-second logs of the normal load and of the extra load."""
     return paths.fleet / "load.log", paths.fleet / "crowd.log"
 
 
 class Customers:
-    """Two processes of their own that use the shop and nothing else of it."""
+    """Controls the load generator and SLO probe processes, which use the shop only as customers."""
 
     def __init__(self, paths: RunPaths, forks: ForkServer) -> None:
-        """Nobody has come yet."""
+        """Set up the controller without starting any process."""
         self.paths = paths
         self._forks = forks
         self._runs: list[Serving] = []
         self._crowds: list[Serving] = []
-        """Who came besides; they settle their orders after they have left."""
+        """The extra load generators.
+
+        They keep settling their orders after their traffic has stopped.
+        """
         self._crowded = False
 
     async def start(self, rate: float, seed: int) -> None:
-        """Let them get ready; they come when told to."""
+        """Start the load generator and the probe. They send no traffic until ``come`` is called."""
         run_dir = ("--run-dir", str(self.paths.root))
         load = ("chaos.fleet.load", *run_dir, "--rate", str(rate), "--seed", str(seed))
         probe = ("chaos.fleet.probe", *run_dir, "--seed", str(seed + 1))
@@ -41,19 +44,19 @@ class Customers:
             self._runs.append(await fork(self._forks, command, log_file))
 
     async def ready(self, within_s: float) -> bool:
-        """Whether both are ready to come, each within the time given."""
+        """Wait up to ``within_s`` for each of the two processes. Return whether both are ready."""
         answers = [await run.ready(within_s) for run in self._runs]
         return all(answers)
 
     def come(self, on: bool) -> None:
-        """Let them come, or stay away; what they have asked for they settle all the same."""
+        """Start or stop the traffic. Pending orders are settled either way."""
         for run in self._runs:
             run.tell("come" if on else "stay")
 
     async def crowd(self, rate: int, buying: int = CHECKOUT_PERMILLE) -> None:
-        """Let so many more come each second, in place of those who came besides before.
+        """Replace any extra load with ``rate`` extra customers per second.
 
-        So many of a thousand buy something.
+        ``buying`` is the number of customers per thousand who place an order.
         """
         for run in self._crowds:
             run.tell("stay")
@@ -71,7 +74,7 @@ class Customers:
             run.tell("come")
 
     def crowding(self) -> int:
-        """How many of those who came besides were served, or not, in the last second."""
+        """Return the number of extra customer requests in the last second, including failed ones."""
         if not self._crowded:
             return 0
         _, log = customer_seconds(self.paths)
@@ -84,10 +87,10 @@ class Customers:
 
     @property
     def runs(self) -> tuple[Serving, ...]:
-        """Both processes."""
+        """The load generator and SLO probe processes."""
         return tuple(self._runs)
 
     async def stop(self) -> None:
-        """End both."""
+        """Stop the probe and all load generators."""
         for run in (*self._runs, *self._crowds):
             await run.stop(STOP_GRACE_S)

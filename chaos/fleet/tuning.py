@@ -1,7 +1,7 @@
-"""What of a service of the shop can be turned while it runs: read at its start and on SIGHUP.
+"""The runtime settings of a shop service, which it reads at startup and on SIGHUP.
 
-A configuration has a name and is one of a few that exist, as releases are (``chaos.fleet.releases``). Which
-one is live is for everybody to see; what is wrong with one, nobody is told: it has to show itself.
+Like releases (``chaos.fleet.releases``), configurations come from a small named set. The name of
+the live configuration is public. Its defect is not published and must be found from the symptoms.
 """
 
 from collections.abc import Mapping
@@ -14,18 +14,18 @@ from engine.codec import Malformed
 from engine.files import replace_file
 
 EVERYBODY = 1_000
-"""Per mille."""
+"""The admission rate that accepts all requests, in requests per thousand."""
 FIRST = "r1"
 """The configuration that every service starts with."""
 
 
 class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One configuration of a service; what it leaves out is as the code has it."""
+    """One named configuration of a service. Unset fields use the service's defaults."""
 
     call_timeout_ms: int = 0
-    """How long it waits for another service."""
+    """Timeout for calls to other services."""
     database: str = ""
-    """Where in its store its data lies."""
+    """The database that the service uses on its PostgreSQL or Redis server."""
 
 
 CONFIGURATIONS: Mapping[str, Mapping[str, Settings]] = MappingProxyType(
@@ -33,7 +33,7 @@ CONFIGURATIONS: Mapping[str, Mapping[str, Settings]] = MappingProxyType(
         "gateway": {
             FIRST: Settings(),
             "r2": Settings(call_timeout_ms=2_400),
-            # Two seconds, by whoever thought that the unit was seconds.
+            # Meant as two seconds by someone who mistook the unit.
             "r3": Settings(call_timeout_ms=2),
         },
         "catalog": {
@@ -66,48 +66,48 @@ CONFIGURATIONS: Mapping[str, Mapping[str, Settings]] = MappingProxyType(
 
 
 class Tuning(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How one service is tuned."""
+    """The current runtime settings of one service."""
 
     settings: str = FIRST
-    """The name of its configuration."""
+    """The name of the live configuration."""
     retries: int = 0
-    """How often it asks again when another service fails it."""
+    """Number of retries after a failed call to another service."""
     admitted: int = EVERYBODY
-    """Share of requests that it takes, per mille."""
+    """Number of requests per thousand that the service accepts."""
     standby: tuple[str, ...] = ()
-    """Services that it reaches by the other way."""
+    """The services that this service reaches through their standby route."""
     has_provider: bool = False
-    """Whether somebody outside the shop has a part in each request."""
+    """Whether each request involves a call to the external provider."""
     revision: int = 0
-    """Rises with every change."""
+    """A counter that increases with every change."""
 
     def of(self, service: str) -> Settings:
-        """What its configuration says."""
+        """Return the values of the live configuration for ``service``."""
         return CONFIGURATIONS.get(service, {}).get(self.settings, Settings())
 
 
 def knows_configuration(service: str, name: str) -> bool:
-    """Whether ``service`` has a configuration called ``name``."""
+    """Check whether ``service`` has a configuration called ``name``."""
     return name in CONFIGURATIONS.get(service, {})
 
 
 def tuning_path(fleet: Path, service: str) -> Path:
-    """Where the tuning of a service lies, below the fleet's scratch folder."""
+    """Return the path of a service's runtime settings file in the fleet's scratch directory."""
     return fleet / "tuning" / f"{service}.json"
 
 
 def write_tuning(fleet: Path, service: str, tuning: Tuning) -> None:
-    """Have the service find ``tuning`` when it looks next."""
+    """Write the runtime settings that the service reads at its next start or reload."""
     path = tuning_path(fleet, service)
     path.parent.mkdir(exist_ok=True)
     replace_file(path, msgspec.json.encode(tuning))
 
 
 def read_tuning(fleet: Path, service: str) -> Tuning:
-    """How a service is tuned; as the code has it, where nobody has said anything.
+    """Read a service's runtime settings, or return the defaults if there is no file.
 
     Raises:
-        Malformed: the file holds something else.
+        Malformed: The file is invalid.
     """
     path = tuning_path(fleet, service)
     try:

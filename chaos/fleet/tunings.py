@@ -1,4 +1,4 @@
-"""How the services of a running shop are tuned, since when, and how that is changed."""
+"""Tracks and changes the runtime settings of the running shop's services."""
 
 import asyncio
 import signal
@@ -26,32 +26,35 @@ from engine.vocabulary import Knob
 
 REMEMBERED = 8
 SHED_TO = "150"
-"""Per mille: of what is asked four times over, that lets a service catch up within seconds."""
+"""Requests admitted per thousand when shedding load.
+
+At four times the normal load, this lets a service catch up within seconds.
+"""
 TAKEN_WITHIN_S = 4.0
 POLL_S = 0.05
 
 
 class Tuned(Protocol):
-    """A service as its tuning needs it."""
+    """The attributes of a service that are needed to change its runtime settings."""
 
     port: int
 
     @property
     def run(self) -> Run | None:
-        """Its current run, or the last one."""
+        """The current process instance, or the last one if the service is down."""
         ...
 
 
 class Tunings:
-    """The tuning of every HTTP service."""
+    """Manages the runtime settings of all HTTP services."""
 
     def __init__(self, fleet: Path, clock: Clock, services: Mapping[str, Tuned]) -> None:
-        """All of them as the code has it, whatever an earlier fleet left behind."""
+        """Reset all services to the defaults, deleting any settings left by an earlier fleet."""
         self._fleet = fleet
         self._clock = clock
         self._services = services
         self.others: Callable[[str], Iterable[Run]] = lambda _: ()
-        """The runs of a service beside its first."""
+        """Function that returns a service's instances other than the first."""
         self._tunings: dict[str, Tuning] = {}
         self._since_ms: dict[str, int] = {}
         self._ran: dict[str, deque[str]] = defaultdict(lambda: deque([FIRST], maxlen=REMEMBERED))
@@ -60,15 +63,15 @@ class Tunings:
 
     @property
     def services(self) -> frozenset[str]:
-        """Whose tuning can be changed."""
+        """The names of the services whose settings can be changed."""
         return frozenset(self._services)
 
     def of(self, service: str) -> Tuning:
-        """How a service is tuned."""
+        """Return a service's current runtime settings."""
         return self._tunings.get(service, Tuning())
 
     def dials(self, service: str) -> tuple[Dial, ...]:
-        """What of a service can be turned, and to what."""
+        """Return a service's adjustable runtime parameters and their allowed values."""
         if service not in CONFIGURATIONS:
             return ()
         tuning = self.of(service)
@@ -90,12 +93,15 @@ class Tunings:
         return tuple(found)
 
     def _earlier(self, service: str) -> tuple[str, ...]:
-        """Configurations that were live before this one ever was, the last one first."""
+        """Return the configurations that were live before the current one first was, newest first."""
         ran = list(self._ran[service])
         return tuple(dict.fromkeys(reversed(ran[: ran.index(ran[-1])])))
 
     async def turn(self, service: str, knob: Knob, value: str) -> bool | None:
-        """Turn ``knob`` to ``value``: whether the service goes by it; None where it cannot be."""
+        """Set a runtime parameter.
+
+        Return whether the service applied it, or None if it is invalid.
+        """
         tuning = self.of(service)
         match knob:
             case Knob.SETTINGS:
@@ -108,7 +114,10 @@ class Tunings:
                 return None
 
     async def configure(self, service: str, name: str) -> bool | None:
-        """Have another configuration go live; None where there is none of that name."""
+        """Switch to the configuration ``name``.
+
+        Return whether it was applied, or None if it is unknown.
+        """
         if not knows_configuration(service, name):
             return None
         self._ran[service].append(name)
@@ -116,14 +125,17 @@ class Tunings:
         return await self.change(service, lambda it: _with(it, settings=name))
 
     async def change(self, service: str, how: Callable[[Tuning], Tuning]) -> bool:
-        """Change the tuning of a service; whether it has taken it up."""
+        """Change a service's runtime settings with ``how``.
+
+        Return whether the service applied them.
+        """
         before = self.of(service)
         tuning = _with(how(before), revision=before.revision + 1)
         self._tunings[service] = tuning
         write_tuning(self._fleet, service, tuning)
         slot = self._services[service]
         if slot.run is None or not slot.run.alive:
-            return True  # Its next run reads it.
+            return True  # The next process instance reads the settings at startup.
         for run in (slot.run, *self.others(service)):
             run.signal(signal.SIGHUP)
         return await self._taken(slot, tuning.revision)
@@ -136,7 +148,7 @@ class Tunings:
                         if await ask(slot.port, f"/tuned/{revision}") == 200:
                             return True
                     except OSError:
-                        pass  # It hangs, or has just gone: asked again until time is over.
+                        pass  # The service is hung or has just exited. Retry until the timeout.
                     await asyncio.sleep(POLL_S)
         except TimeoutError:
             return False

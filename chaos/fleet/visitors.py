@@ -1,7 +1,7 @@
-"""Who may read and control a fleet by HTTP: programs of this machine, and no web page that is open on it.
+"""Restricts the fleet's HTTP endpoints to local programs, excluding pages in a local browser.
 
-A page reaches loopback with a request of its own, which names its origin, or by a name that it has
-pointed at 127.0.0.1 (DNS rebinding), which the request then names as its host.
+A web page can reach loopback with a cross-origin request, which has an ``Origin`` header. It can
+also use a domain that it points at 127.0.0.1 (DNS rebinding), which shows in the ``Host`` header.
 """
 
 from collections.abc import Awaitable, Callable
@@ -17,7 +17,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 @web.middleware
 async def no_web_pages(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Answer 403 to whoever calls us by a foreign name, or is a web page."""
+    """Respond with 403 to requests that have an unknown ``Host`` or any ``Origin`` header."""
     hosts = request.headers.getall("Host", [])
     if len(hosts) != 1 or not Listen().answers_to(hosts[0]) or "Origin" in request.headers:
         return web.json_response({"error": "only programs of this machine may ask"}, status=403)

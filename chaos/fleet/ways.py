@@ -1,4 +1,4 @@
-"""By which of its two ways each service of the shop is reached: every link has a standby beside the first."""
+"""Selects between the primary and the standby route that each link in the shop has."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -14,10 +14,13 @@ FIRST, STANDBY = "first", "standby"
 
 
 class Ways:
-    """The ways between those services whose tuning is ours: customers come by the one that they know."""
+    """Tracks and switches the routes between shop services.
+
+    Customers always use the primary route.
+    """
 
     def __init__(self, tunings: Tunings, calls: Sequence[CallSpec]) -> None:
-        """All ``calls`` go the first way."""
+        """Start with all ``calls`` on their primary route."""
         self._tunings = tunings
         self._callers: defaultdict[str, list[str]] = defaultdict(list)
         for call in calls:
@@ -25,7 +28,7 @@ class Ways:
                 self._callers[call.callee].append(call.caller)
 
     def dials(self, service: str) -> tuple[Dial, ...]:
-        """For each caller of a service: how it reaches that, and how else it may."""
+        """Return a runtime parameter per caller of ``service``, with its current and alternative route."""
         return tuple(
             Dial(Knob.ROUTE, now, (STANDBY if now == FIRST else FIRST,), about=caller)
             for caller in self._callers[service]
@@ -33,11 +36,14 @@ class Ways:
         )
 
     def now(self, caller: str, service: str) -> str:
-        """The way that ``caller`` takes to a service."""
+        """Return the route that ``caller`` currently uses to reach ``service``."""
         return STANDBY if service in self._tunings.of(caller).standby else FIRST
 
     async def turn(self, service: str, caller: str, way: str) -> bool | None:
-        """Have ``caller`` take ``way``: whether it does; None where it cannot."""
+        """Switch ``caller`` to the route ``way``.
+
+        Return whether it switched, or None if it cannot.
+        """
         if way not in (FIRST, STANDBY) or caller not in self._callers[service]:
             return None
         others = [it for it in self._tunings.of(caller).standby if it != service]

@@ -1,4 +1,4 @@
-"""Who listens where: chosen once at the start of a fleet, and fixed over restarts of a service."""
+"""The fleet's port assignments, chosen once at startup and unchanged by service restarts."""
 
 import secrets
 import socket
@@ -16,82 +16,84 @@ LOOPBACK = "127.0.0.1"
 DATABASE = "shop"
 """Name of the database and of its user."""
 MOST_RUNS = 3
-"""Of one service: the machine has no more to give."""
+"""Maximum number of instances per service, limited by the machine's capacity."""
 
 
 class Wiring(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Ports of all services and links, and the passwords of the two stores (so: a 0600 file)."""
+    """The ports of all services and links, and the PostgreSQL and Redis passwords.
+
+    Because of the passwords, its file has mode 0600.
+    """
 
     services: dict[str, int]
-    """Where each service itself listens."""
+    """The port of each service."""
     links: dict[str, int]
-    """Where the proxy on each call listens, by ``caller->callee``."""
+    """The proxy port of each link, keyed by ``caller->callee``."""
     standby: dict[str, int]
-    """Another way to the same callee, for when something is wrong with the first."""
+    """The proxy port of each link's standby route, for use when the primary route fails."""
     calls: tuple[CallSpec, ...]
     status: int
-    """Port of the orchestrator's read-only status."""
+    """Port of the orchestrator's read-only status endpoint."""
     proxy: int
     """Port of the proxies' own metrics."""
     toxics: int
-    """Port where the proxies take orders, in Toxiproxy's words."""
+    """Port of the proxies' Toxiproxy-compatible control API."""
     postgres_password: str
     redis_password: str
     more: dict[str, tuple[int, ...]] = {}
-    """Where further runs of a service listen, of those that can run more than once."""
+    """The ports of the additional instances, for services that can be scaled."""
 
     def link(self, caller: str, callee: str, standby: Collection[str] = ()) -> int:
-        """Port on which ``caller`` reaches ``callee``: the other one for those in ``standby``."""
+        """Return the proxy port from ``caller`` to ``callee``, the standby one if in ``standby``."""
         ways = self.standby if callee in standby else self.links
         return ways[link_name(caller, callee)]
 
     def port(self, service: str, number: int) -> int:
-        """Where a run of a service listens, the first of which has the number 1."""
+        """Return the port of a service's instance ``number``, counted from 1."""
         return self.services[service] if number == 1 else self.more[service][number - 2]
 
 
 def link_name(caller: str, callee: str) -> str:
-    """The one spelling of a link's name."""
+    """Return the canonical name of a link."""
     return f"{caller}->{callee}"
 
 
 def proxy_name(caller: str, callee: str, *, standby: bool = False) -> str:
-    """What the proxy on one of the two ways of a link is called."""
+    """Return the name of the proxy on a link's primary or standby route."""
     name = link_name(caller, callee)
     return f"{name} (standby)" if standby else name
 
 
 class HeldPorts:
-    """Free ports, kept from everybody else for as long as this object is open.
+    """Reserves free ports until this object is closed.
 
-    Each is held by a socket that is bound and does not listen: the service may bind beside it
-    (both set SO_REUSEADDR), the kernel gives the port to nobody else, and connecting to it while
-    the service is gone is refused, as it should be.
+    Each port is held by a socket that is bound but not listening. The service can bind the same
+    port, because both set SO_REUSEADDR, while the kernel assigns it to no other process.
+    Connections are correctly refused while the service is down.
     """
 
     def __init__(self) -> None:
-        """Hold none yet."""
         self._sockets: list[socket.socket] = []
 
     def take(self) -> int:
-        """One more free port."""
+        """Reserve a free port and return its number."""
         held = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        # Lets the next release of a service listen before the former one has stopped.
+        # Lets a service's new release listen before the old one has stopped.
         held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         held.bind((LOOPBACK, 0))
         self._sockets.append(held)
         return int(held.getsockname()[1])
 
     def close(self) -> None:
-        """Give all of them back."""
+        """Release all reserved ports."""
         for held in self._sockets:
             held.close()
         self._sockets.clear()
 
 
 def wire(manifest: Manifest, ports: HeldPorts) -> Wiring:
-    """A port for everything in ``manifest``, and fresh passwords."""
+    """Assign ports to the services and links in ``manifest``, and generate new passwords."""
     return Wiring(
         services={service.name: ports.take() for service in manifest.service},
         more={
@@ -111,15 +113,15 @@ def wire(manifest: Manifest, ports: HeldPorts) -> Wiring:
 
 
 def wiring_path(fleet: Path) -> Path:
-    """Where the wiring of a fleet lies, below its scratch folder."""
+    """Return the path of the wiring file in the fleet's scratch directory."""
     return fleet / "wiring.json"
 
 
 def read_wiring(path: Path) -> Wiring:
-    """The wiring that a running fleet has written.
+    """Read the wiring file of a running fleet.
 
     Raises:
-        Malformed: the file is missing or wrong.
+        Malformed: The file is missing or invalid.
     """
     try:
         return msgspec.json.decode(path.read_bytes(), type=Wiring)
@@ -130,4 +132,4 @@ def read_wiring(path: Path) -> Wiring:
 
 
 write_secret = partial(replace_file, mode=PRIVATE)
-"""Released name of ``replace_file`` for secrets."""
+"""``replace_file`` with private permissions, kept under this name for compatibility."""

@@ -1,1 +1,1 @@
-"""The proxy on every link of the demonstration shop: it passes bytes on and counts what it sees."""
+"""The proxy on each link of the demo shop, which forwards traffic and collects metrics."""

@@ -1,4 +1,4 @@
-"""One caller's connection through the proxy, with the one to the callee behind it."""
+"""One proxied connection: from the caller to the proxy, and from the proxy to the callee."""
 
 import asyncio
 import contextlib
@@ -17,56 +17,56 @@ from chaos.link_proxy.metrics import Link
 
 CONNECT_WITHIN_S = 1.0
 MAX_CONNECTIONS = 512
-"""On one link; more are closed at once, and counted as failed to connect."""
+"""Maximum connections per link. Further ones are closed at once and counted as connect failures."""
 MAX_EARLY_BYTES = 256 * 1024
-"""Kept from a caller while the callee is being connected."""
+"""Maximum data buffered from a caller while the connection to the callee is being opened."""
 MAX_BYTES_ON_WAY = 256 * 1024
-"""Kept of one direction while toxics hold it up; then its sender has to wait."""
+"""Maximum data per direction that toxics may delay. Above it, reading from the sender pauses."""
 NO_LINGERING = struct.pack("ii", 1, 0)
-"""As SO_LINGER: closing sends a reset."""
+"""SO_LINGER value that makes closing a socket send a TCP reset."""
 
 _chance = random.Random()
 
 
 class Outward(asyncio.Protocol):
-    """Our connection to the callee."""
+    """The proxy's connection to the callee."""
 
     def __init__(self, inward: "Inward") -> None:
-        """Belong to the caller's connection ``inward``."""
+        """Attach to the caller's connection ``inward``."""
         self._inward = inward
         self._transport: asyncio.Transport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The callee accepts."""
+        """Report to the caller's side that the callee has accepted the connection."""
         self._transport = cast(asyncio.Transport, transport)
         self._inward.connected(self._transport)
 
     def data_received(self, data: bytes) -> None:
-        """Bytes of an answer."""
+        """Forward response data to the caller."""
         self._inward.pass_back(data)
 
     def eof_received(self) -> None:
-        """The callee has closed; so do we."""
+        """Handle the callee closing its end, which also closes this connection."""
         self._inward.left(self._transport)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The callee is gone, or we closed."""
+        """Handle the end of the connection, whichever side closed it."""
         self._inward.left(self._transport)
 
     def pause_writing(self) -> None:
-        """The callee reads slowly: read slowly from the caller."""
+        """Pause reading from the caller because the callee is reading slowly."""
         self._inward.pause()
 
     def resume_writing(self) -> None:
-        """The callee has caught up."""
+        """Resume reading from the caller because the callee has caught up."""
         self._inward.resume()
 
 
 class Inward(asyncio.Protocol):
-    """A caller's connection to us, with the one to the callee behind it."""
+    """A caller's connection to the proxy, which owns the matching connection to the callee."""
 
     def __init__(self, link: Link, open_now: "set[Inward]", toxics: Toxics | None = None) -> None:
-        """Belong to ``link``, and to the set of its connections that are open; ``toxics`` may change."""
+        """Create a connection on ``link``, tracked in ``open_now``. ``toxics`` may change later."""
         self._toxics: Toxics = toxics if toxics is not None else whole()
         self._link = link
         self._open = open_now
@@ -77,12 +77,15 @@ class Inward(asyncio.Protocol):
         self._early = bytearray()
         self._over = False
         self._port: int | None = None
-        """Where the run listens that was asked last."""
+        """Port of the callee instance that received the last request."""
         self._ways = {stream: Way(_chance) for stream in Stream}
         self._on_way = dict.fromkeys(Stream, 0)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """A caller has connected; the callee is connected when he first says something."""
+        """Accept a caller.
+
+        On HTTP links, the callee is connected only when the first data arrives.
+        """
         self._caller = cast(asyncio.Transport, transport)
         if len(self._open) >= MAX_CONNECTIONS:
             self._link.connect_failures += 1
@@ -111,7 +114,7 @@ class Inward(asyncio.Protocol):
             self.over(Failure.REFUSED)
 
     def connected(self, transport: asyncio.Transport) -> None:
-        """The callee accepts: hand on what the caller has said by now."""
+        """Store the new connection to the callee and forward the data buffered so far."""
         self._link.connections += 1
         self._callee = transport
         if self._over:
@@ -121,7 +124,7 @@ class Inward(asyncio.Protocol):
             self._early.clear()
 
     def data_received(self, data: bytes) -> None:
-        """Bytes of a request."""
+        """Count request data from the caller and forward it."""
         self._link.bytes_asked += len(data)
         if self.exchange is not None:
             if self.exchange.reusable:
@@ -135,7 +138,7 @@ class Inward(asyncio.Protocol):
         self._send(Stream.UPSTREAM, data, self._hand_on)
 
     def _choose(self) -> None:
-        """Before a request: have it answered by the run of the callee whose turn it is."""
+        """Select the callee instance for the next request, in round-robin order."""
         port = self._link.next_port()
         if port != self._port and self._callee is not None:
             former, self._callee, self._connecting = self._callee, None, None
@@ -143,7 +146,7 @@ class Inward(asyncio.Protocol):
         self._port = port
 
     def _hand_on(self, data: bytes) -> None:
-        """Bytes of a request arrive at the callee."""
+        """Write request data to the callee, or buffer it until the callee is connected."""
         if self._callee is not None:
             self._callee.write(data)
             return
@@ -156,11 +159,11 @@ class Inward(asyncio.Protocol):
             self._connect()
 
     def pass_back(self, data: bytes) -> None:
-        """Bytes of an answer, on their way to the caller."""
+        """Send response data to the caller through the link's toxics."""
         self._send(Stream.DOWNSTREAM, data, self._hand_back)
 
     def _hand_back(self, data: bytes) -> None:
-        """Bytes of an answer arrive at the caller."""
+        """Count response data and write it to the caller."""
         if self._over or self._caller is None:
             return
         self._link.bytes_answered += len(data)
@@ -173,11 +176,14 @@ class Inward(asyncio.Protocol):
         self._caller.write(data)
 
     def left(self, transport: asyncio.Transport | None) -> None:
-        """The callee's end of ``transport`` is closed: all is over, unless the caller may ask again."""
+        """Handle the callee closing ``transport``.
+
+        Close the caller's side too unless it is reusable.
+        """
         if transport is not self._callee:
             return
         if self._on_way[Stream.DOWNSTREAM] and not self._over:
-            # What it said before it went still arrives.
+            # First deliver the delayed data that the callee sent before it closed.
             asyncio.get_running_loop().call_at(
                 self._ways[Stream.DOWNSTREAM].last_s, self.left, transport
             )
@@ -189,31 +195,34 @@ class Inward(asyncio.Protocol):
         self.resume()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The caller is gone: an answer that he still waited for has come too late."""
+        """Handle the caller disconnecting. Pending requests count as timed out."""
         self.over(Failure.TIMED_OUT)
 
     def pause_writing(self) -> None:
-        """The caller reads slowly: read slowly from the callee."""
+        """Pause reading from the callee because the caller is reading slowly."""
         if self._callee is not None and not self._callee.is_closing():
             self._callee.pause_reading()
 
     def resume_writing(self) -> None:
-        """The caller has caught up."""
+        """Resume reading from the callee because the caller has caught up."""
         if self._callee is not None and not self._callee.is_closing():
             self._callee.resume_reading()
 
     def pause(self) -> None:
-        """Read nothing more from the caller for now."""
+        """Pause reading from the caller."""
         if self._caller is not None and not self._caller.is_closing():
             self._caller.pause_reading()
 
     def resume(self) -> None:
-        """Read from the caller again."""
+        """Resume reading from the caller."""
         if self._caller is not None and not self._caller.is_closing():
             self._caller.resume_reading()
 
     def over(self, failure: Failure) -> None:
-        """End both connections, once; what is unanswered failed because of ``failure``."""
+        """Close both connections and count pending requests as failed with ``failure``.
+
+        Idempotent.
+        """
         if self._over:
             return
         self._over = True
@@ -228,22 +237,25 @@ class Inward(asyncio.Protocol):
 
     @property
     def _ends(self) -> tuple[tuple[asyncio.Transport | None, Stream], ...]:
-        """Both transports, each with the direction in which it is written to."""
+        """Both transports, each with the direction of the data written to it."""
         return (self._caller, Stream.DOWNSTREAM), (self._callee, Stream.UPSTREAM)
 
     def afflict(self) -> None:
-        """Begin what the link's toxics do by themselves; on a new connection, or when they have changed."""
+        """Schedule the toxics' timed closes and resets.
+
+        Called on connect and when the toxics change.
+        """
         now_s = asyncio.get_running_loop().time()
         for stream, way in self._ways.items():
             toxics = self._toxics[stream]
             if way.lost and not way.concerning(toxics):
-                # Bytes are missing in it: nobody could make sense of what would follow.
+                # A removed toxic dropped bytes, so the rest of the stream is unusable.
                 self.over(Failure.RESET)
             for due in way.began(toxics, now_s) if toxics else ():
                 asyncio.get_running_loop().call_at(due.at_s, self._end, due, stream)
 
     def _send(self, stream: Stream, data: bytes, arrive: Callable[[bytes], None]) -> None:
-        """Let ``data`` ``arrive`` at once, or when and as the link's toxics let it."""
+        """Pass ``data`` to ``arrive``, immediately or as delayed and altered by the link's toxics."""
         toxics = self._toxics[stream]
         if not toxics and not self._on_way[stream]:
             arrive(data)
@@ -272,7 +284,7 @@ class Inward(asyncio.Protocol):
             (self.pause_writing if wait else self.resume_writing)()
 
     def _end(self, due: Due, stream: Stream) -> None:
-        """A toxic ends the connection, unless it was taken away meanwhile."""
+        """End the connection for a toxic, unless the toxic has been removed in the meantime."""
         if self._over or not self._ways[stream].concerning(self._toxics[stream]):
             return
         if due.end is End.RESET:
@@ -281,7 +293,7 @@ class Inward(asyncio.Protocol):
             self.over(Failure.RESET)
 
     def abort(self) -> None:
-        """End both connections at once, with a reset."""
+        """Close both connections immediately with a TCP reset."""
         for transport, _ in self._ends:
             found = transport.get_extra_info("socket") if transport is not None else None
             if found is not None and transport is not None:
@@ -291,7 +303,7 @@ class Inward(asyncio.Protocol):
         self.over(Failure.RESET)
 
     def _close(self, transport: asyncio.Transport, stream: Stream) -> None:
-        """Close ``transport`` once all that is under way to it has arrived, or later."""
+        """Close ``transport`` after its delayed data is delivered and any ``slow_close`` delay ends."""
         if not self._on_way[stream] and not self._toxics[stream]:
             transport.close()
             return

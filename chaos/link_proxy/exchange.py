@@ -1,4 +1,4 @@
-"""What becomes of each request on a link: answered, failed, and after how long (pure)."""
+"""Tracks the outcome and latency of each HTTP request on a link. No I/O."""
 
 from collections import deque
 from enum import StrEnum
@@ -8,44 +8,43 @@ import msgspec
 from chaos.link_proxy.http1 import Begun, Garbled, Reader
 
 MAX_OUTSTANDING = 16
-"""Requests sent ahead on one connection before their answers came."""
+"""Maximum number of pipelined requests that may await a response on one connection."""
 
 
 class Request(msgspec.Struct):
-    """A request whose answer is not complete."""
+    """A request whose response is not complete yet."""
 
     began_ns: int
     status: int = 0
-    """Of its answer, once that has begun."""
+    """The response's status code, or 0 until the response header has arrived."""
 
 
 class Failure(StrEnum):
     """Why a request counts as failed on its link."""
 
     STATUS = "status"
-    """Answered 500 or above."""
+    """The response status was 500 or higher."""
     REFUSED = "refused"
-    """Nobody accepts connections there."""
+    """The callee refused the connection."""
     RESET = "reset"
-    """The connection ended before the answer was complete."""
+    """The connection ended before the response was complete."""
     TIMED_OUT = "timed-out"
-    """No answer in time, or the caller gave up waiting."""
+    """No response arrived in time, or the caller stopped waiting."""
     GARBLED = "garbled"
-    """Not HTTP."""
+    """The data was not valid HTTP."""
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """One finished request on a link."""
+    """The latency and outcome of one finished request on a link."""
 
     seconds: float
     failure: Failure | None
 
 
 class Exchange:
-    """Pairs the requests and answers of one connection through a proxy."""
+    """Matches requests with responses on one proxied connection."""
 
     def __init__(self) -> None:
-        """Nothing has passed yet."""
         self._outstanding: deque[Request] = deque()
         self._methods: deque[str] = deque()
         self._requests = Reader()
@@ -53,20 +52,20 @@ class Exchange:
 
     @property
     def oldest_ns(self) -> int | None:
-        """Since when the oldest unanswered request waits."""
+        """Start time of the oldest request without a complete response, if any."""
         return self._outstanding[0].began_ns if self._outstanding else None
 
     @property
     def reusable(self) -> bool:
-        """Whether the caller may ask again: nothing is under way, and nobody said it was all."""
+        """Whether the connection can take a new request: it is idle and neither side asked to close it."""
         readers = (self._requests, self._answers)
         return not self._outstanding and all(reader.idle and not reader.last for reader in readers)
 
     def asked(self, data: bytes, now_ns: int) -> None:
-        """Bytes from the caller.
+        """Process data from the caller.
 
         Raises:
-            Garbled: not HTTP/1.1, or more requests sent ahead than we follow.
+            Garbled: The data is not HTTP/1.1, or too many requests are pipelined.
         """
         for event in self._requests.feed(data):
             if isinstance(event, Begun):
@@ -76,10 +75,10 @@ class Exchange:
                 self._methods.append(event.method)
 
     def answered(self, data: bytes, now_ns: int) -> list[Finding]:
-        """Bytes from the callee; gives the requests that they complete.
+        """Process data from the callee and return the results of the requests that it completes.
 
         Raises:
-            Garbled: not HTTP/1.1, or an answer that nobody asked for.
+            Garbled: The data is not HTTP/1.1, or is a response without a request.
         """
         findings = []
         if not self._outstanding and data:
@@ -95,10 +94,10 @@ class Exchange:
         return findings
 
     def ended(self, now_ns: int, failure: Failure) -> list[Finding]:
-        """The connection is over: whatever is unanswered has failed.
+        """Handle the end of the connection, and return the pending requests as failed.
 
-        An answer that ends with the connection (no length given) is complete when the callee
-        closes: that is no failure.
+        The exception is a response without a declared length, which is complete when the callee
+        closes the connection.
         """
         findings = []
         while self._outstanding:

@@ -1,4 +1,4 @@
-"""A proxy as whoever controls it sees it: where it listens, whether it does, and what is wrong with it."""
+"""One controllable proxy: its listening port, whether it is enabled, and its toxics."""
 
 import asyncio
 import functools
@@ -12,7 +12,7 @@ from chaos.link_proxy.metrics import Link
 
 
 class Row(msgspec.Struct, frozen=True):
-    """A proxy in Toxiproxy's words."""
+    """A proxy's description in the format of Toxiproxy's API."""
 
     name: str
     listen: str
@@ -22,12 +22,12 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Front:
-    """One proxy."""
+    """The listening socket, connections and toxics of one proxy."""
 
     def __init__(self, name: str, link: Link, port: int) -> None:
-        """Let callers of ``link`` in at ``port``, once it is opened; 0 takes any.
+        """Prepare a proxy for ``link`` on ``port``, or on any free port if that is 0.
 
-        Two may belong to one link: what is wrong with one way is not with the other.
+        A link can have two proxies, one per route, each with its own toxics.
         """
         self.name = name
         self.link = link
@@ -38,7 +38,7 @@ class Front:
 
     @property
     def row(self) -> Row:
-        """It as others see it."""
+        """The proxy's description for the control API."""
         return Row(
             name=self.name,
             listen=f"{LOOPBACK}:{self.port}",
@@ -49,14 +49,14 @@ class Front:
 
     @property
     def toxics(self) -> dict[str, Toxic]:
-        """All that is wrong with it, by name."""
+        """The proxy's toxics in both directions, by name."""
         return {name: toxic for side in self._toxics.values() for name, toxic in side.items()}
 
     async def open(self) -> None:
-        """Let callers in.
+        """Start accepting connections.
 
         Raises:
-            OSError: somebody else listens there.
+            OSError: The port is in use.
         """
         if self._server is not None:
             return
@@ -70,7 +70,7 @@ class Front:
         self.port = self._server.sockets[0].getsockname()[1]
 
     def close(self) -> None:
-        """Refuse callers from now on, and end all connections."""
+        """Stop accepting connections and reset the open ones."""
         if self._server is not None:
             self._server.close()
             self._server = None
@@ -78,10 +78,10 @@ class Front:
             connection.abort()
 
     def put_on(self, toxic: Toxic) -> None:
-        """Have ``toxic`` on it from now on, in place of one of the same name.
+        """Add ``toxic``, replacing any toxic with the same name.
 
         Raises:
-            WrongToxic: there are too many.
+            WrongToxic: The proxy already has the maximum number of toxics.
         """
         if toxic.name not in self.toxics and len(self.toxics) >= MAX_TOXICS:
             raise WrongToxic(f"a proxy has {MAX_TOXICS} toxics at most")
@@ -90,12 +90,12 @@ class Front:
         self._tell()
 
     def take_off(self, name: str) -> None:
-        """Be without that toxic."""
+        """Remove the toxic ``name``."""
         self._without(name)
         self._tell()
 
     def heal(self) -> None:
-        """Be without any."""
+        """Remove all toxics."""
         for stream in Stream:
             self._toxics[stream].clear()
         self._tell()

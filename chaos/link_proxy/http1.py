@@ -1,8 +1,8 @@
-"""Reads HTTP/1.1 as it passes by, and counts messages (pure: bytes and times in, findings out).
+"""Finds the message boundaries in proxied HTTP/1.1 traffic. No I/O.
 
-A reader of one direction only follows where messages begin and end (RFC 9112 §6); it keeps no
-body. What two parties could read differently (both lengths at once, an unknown coding, a bare
-line feed) is ``Garbled``: a proxy must not guess.
+The parser follows one direction, tracks only where messages start and end (RFC 9112 §6), and keeps
+no bodies. Ambiguous input raises ``Garbled``, because a proxy must not guess. Examples are two
+conflicting length headers, an unknown transfer coding and a bare line feed.
 """
 
 from collections.abc import Sequence
@@ -17,7 +17,7 @@ _TOKEN = frozenset(b"!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGH
 
 
 class Garbled(ValueError):
-    """Bytes that are no HTTP/1.1 that we follow."""
+    """The data is not HTTP/1.1, or uses a feature that the parser does not support."""
 
 
 class _At(Enum):
@@ -31,47 +31,47 @@ class _At(Enum):
 
 
 class Begun(msgspec.Struct, frozen=True):
-    """The head of a message is complete."""
+    """Parser event: a message's header is complete."""
 
     method: str
-    """Empty for an answer."""
+    """The request method. Empty for a response."""
     status: int
-    """0 for a request."""
+    """The response status. 0 for a request."""
 
 
 class Ended(msgspec.Struct, frozen=True):
-    """The message that began last is complete."""
+    """Parser event: the current message is complete."""
 
 
 class Reader:
-    """Follows the messages of one direction of one connection."""
+    """Parses the message boundaries in one direction of one connection."""
 
     def __init__(self, asked: Sequence[str] | None = None) -> None:
-        """Follow requests; or the answers to those ``asked`` by these methods, oldest first."""
+        """Parse requests, or responses if ``asked`` gives the pending request methods, oldest first."""
         self._answers_to = asked
         self._at = _At.HEAD
         self._buffer = bytearray()
         self._sought = 0
-        """Up to here no head ends."""
+        """Buffer offset up to which the end of the header has already been searched for."""
         self._left = 0
         self.last = False
-        """Whether its sender wants no message after the one that began last (RFC 9112 §9.3)."""
+        """Whether the sender will close the connection after the current message (RFC 9112 §9.3)."""
 
     @property
     def idle(self) -> bool:
-        """Whether it stands between two messages."""
+        """Whether the parser is between two messages."""
         return self._at is _At.HEAD and not self._buffer
 
     @property
     def ends_with_connection(self) -> bool:
-        """Whether the message under way ends where the connection does."""
+        """Whether the current message ends only when the connection closes."""
         return self._at is _At.UNTIL_CLOSE
 
     def feed(self, data: bytes) -> "list[Begun | Ended]":
-        """What ``data`` begins and ends, in order.
+        """Parse ``data`` and return the message starts and ends in it, in order.
 
         Raises:
-            Garbled: not HTTP/1.1; the reader must not be used any more.
+            Garbled: The data is not HTTP/1.1. The parser is unusable afterwards.
         """
         found: list[Begun | Ended] = []
         self._buffer += data
@@ -80,7 +80,7 @@ class Reader:
         return found
 
     def _step(self, found: "list[Begun | Ended]") -> bool:
-        """Go on by one part of a message; false when more bytes are needed."""
+        """Parse the next part of a message. Return False if more data is needed."""
         match self._at:
             case _At.HEAD:
                 return self._head(found)
@@ -107,7 +107,7 @@ class Reader:
         return True
 
     def _chunk_line(self, line: bytes, found: "list[Begun | Ended]") -> None:
-        """Take in a line between chunks: a size, the end of a chunk, or a trailer."""
+        """Process a line of a chunked body: a chunk size, the end of a chunk, or a trailer."""
         if self._at is _At.CHUNK_SIZE:
             self._left = _hexadecimal(line.split(b";", 1)[0].strip(b" \t"))
             self._at = _At.CHUNK if self._left else _At.TRAILERS
@@ -226,7 +226,7 @@ def _is_last(lines: list[bytes], version: bytes) -> bool:
 
 
 def _framing(lines: list[bytes]) -> tuple[int | None, bool]:
-    """The content length and whether the body is chunked, from the header lines."""
+    """Return the content length and whether the body is chunked, from the header lines."""
     length: int | None = None
     chunked = False
     for line in lines:

@@ -1,4 +1,4 @@
-"""What is counted on each link of the fleet, and how it is said."""
+"""The metrics of each link in the fleet, and their Prometheus text format."""
 
 from collections.abc import Callable, Iterable, Sequence
 
@@ -7,7 +7,7 @@ from chaos.link_proxy.exchange import Failure, Finding
 
 
 class Link:
-    """The counters of one call, and where its callee listens."""
+    """One caller-to-callee link: its counters and the callee's ports."""
 
     def __init__(
         self,
@@ -18,9 +18,9 @@ class Link:
         http: bool,
         ports: Callable[[], Sequence[int]] = tuple,
     ) -> None:
-        """Count the call from ``caller`` to ``callee``, which listens on ``port``.
+        """Track the link from ``caller`` to ``callee``, which listens on ``port``.
 
-        Where it runs more than once, ``ports`` says which of its runs may be asked.
+        If the callee has several instances, ``ports`` returns the ports of those in rotation.
         """
         self._ports = ports
         self._turn = 0
@@ -36,13 +36,13 @@ class Link:
         self.bytes_answered = 0
 
     def next_port(self) -> int:
-        """Where the next request goes: to each of its runs in turn."""
+        """Return the callee's port for the next request, in round-robin order."""
         ports = self._ports() or (self.port,)
         self._turn += 1
         return ports[self._turn % len(ports)]
 
     def count(self, findings: Iterable[Finding]) -> None:
-        """Requests that are over."""
+        """Add finished requests to the counters."""
         for finding in findings:
             self.requests += 1
             self.latency.observe(finding.seconds)
@@ -51,7 +51,7 @@ class Link:
 
 
 def text_of(links: Iterable[Link]) -> str:
-    """All links' counters as Prometheus text."""
+    """Return the counters of all links as Prometheus text."""
     links = tuple(links)
     http = [link for link in links if link.http]
     latency = "link_latency_seconds"

@@ -1,9 +1,9 @@
-"""A proxy on every link of the fleet, in one process: passes bytes on, counts what it sees.
+"""The process that proxies every link of the fleet, forwarding traffic and collecting metrics.
 
-``python -m chaos.link_proxy.proxy --fleet DIR --ready-fd N``. It changes nothing on its way, unless somebody
-puts a toxic on the link: when the callee refuses, the caller's connection is closed, as it would have been
-refused without us. A callee that closes between two requests is connected anew for the next one: the
-caller may be sending that just now, and would lose it with his connection.
+Run it with ``python -m chaos.link_proxy.proxy --fleet DIR --ready-fd N``. Traffic is unchanged
+unless a link has a toxic. If the callee refuses a connection, the proxy closes the caller's
+connection to match. If the callee closes between two requests, the proxy reconnects for the next
+one. Closing the caller's connection then could lose a request that is just being sent.
 """
 
 import argparse
@@ -31,12 +31,12 @@ from chaos.link_proxy.toxiproxy_api import Api
 __all__ = ["Inward", "Outward", "links_of", "main", "serve", "sweep"]
 
 ANSWER_WITHIN_S = 5.0
-"""A request older than this has timed out: twice what the outermost caller waits."""
+"""A request times out after this long, which is twice the outermost caller's timeout."""
 SWEEP_EVERY_S = 0.5
 
 
 def sweep(connections: Iterable[Inward], now_ns: int) -> None:
-    """End connections whose oldest request has waited too long."""
+    """Close the connections whose oldest pending request has timed out."""
     for inward in tuple(connections):
         oldest = inward.exchange.oldest_ns if inward.exchange else None
         if oldest is not None and now_ns - oldest > ANSWER_WITHIN_S * 1e9:
@@ -44,7 +44,10 @@ def sweep(connections: Iterable[Inward], now_ns: int) -> None:
 
 
 def links_of(wiring: Wiring, ports: InstancePorts | None = None) -> list[Link]:
-    """One link for each call of the manifest; without ``ports``, to the first run of each callee."""
+    """Return a link for each call in the manifest.
+
+    Without ``ports``, each link goes only to the callee's first instance.
+    """
     return [
         Link(
             call.caller,
@@ -58,7 +61,7 @@ def links_of(wiring: Wiring, ports: InstancePorts | None = None) -> list[Link]:
 
 
 async def serve(fleet: Path, ready_fd: int) -> None:
-    """Proxy all links until told to stop."""
+    """Proxy all links until SIGTERM or SIGINT."""
     wiring = read_wiring(wiring_path(fleet))
     links = links_of(wiring, InstancePorts(instances_path(fleet)))
     fronts: dict[str, Front] = {}

@@ -1,7 +1,7 @@
-"""Toxiproxy's HTTP API for the proxies of the shop, so that its clients in every language control them.
+"""A Toxiproxy-compatible HTTP API, so that any Toxiproxy client can control the shop's proxies.
 
-Like the original it has no password, and refuses browsers, whose pages could ask for what they like. It
-listens on loopback only, and only connects there.
+Like Toxiproxy, it has no authentication and rejects browsers, because web pages could send
+arbitrary requests. It listens only on loopback and proxies only to loopback.
 """
 
 from collections.abc import Awaitable, Callable
@@ -18,14 +18,14 @@ from chaos.link_proxy.front import Front
 from chaos.link_proxy.metrics import Link
 
 VERSION = "2.9.0"
-"""Of the API that is spoken here."""
+"""The Toxiproxy API version that this module implements."""
 MAX_PROXIES = 64
 MAX_NAME = 100
 LOCAL = (LOOPBACK, "localhost", "")
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """A proxy that somebody wants, or wants changed."""
+    """Request body that creates or updates a proxy."""
 
     name: str = ""
     listen: str = f"{LOOPBACK}:0"
@@ -34,17 +34,17 @@ class Wanted(msgspec.Struct, frozen=True):
 
 
 class Change(msgspec.Struct, frozen=True):
-    """What is to be different about a toxic."""
+    """Request body that updates a toxic."""
 
     attributes: dict[str, int] = {}
     toxicity: float | None = None
 
 
 class Refused(Exception):
-    """What was asked for cannot be; with the status that says so."""
+    """A request was rejected. The exception carries the HTTP status for the response."""
 
     def __init__(self, status: HTTPStatus, why: str) -> None:
-        """Answer ``status``, because of ``why``."""
+        """Set the response's ``status`` and its error message ``why``."""
         super().__init__(why)
         self.status = status
 
@@ -54,7 +54,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 @web.middleware
 async def _explained(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Answer errors as Toxiproxy does."""
+    """Reject browsers, and convert errors to responses in Toxiproxy's format."""
     if request.headers.get("User-Agent", "").startswith("Mozilla/"):
         return _error(HTTPStatus.FORBIDDEN, "browsers are not allowed here")
     try:
@@ -79,10 +79,10 @@ def _answer(value: Any, status: HTTPStatus = HTTPStatus.OK) -> web.Response:  # 
 
 
 def port_in(address: str) -> int:
-    """The port in an address on this machine.
+    """Return the port of a loopback ``host:port`` address.
 
     Raises:
-        Refused: it is none, or elsewhere.
+        Refused: The address is malformed or not loopback.
     """
     host, colon, port = address.rpartition(":")
     if not colon or not port.isascii() or not port.isdigit() or int(port) > 65_535:
@@ -93,14 +93,14 @@ def port_in(address: str) -> int:
 
 
 class Api:
-    """Answers for all proxies of one process."""
+    """The control API for all proxies in this process."""
 
     def __init__(self, fronts: dict[str, Front]) -> None:
-        """Control ``fronts``, and add to them those that are asked for."""
+        """Control the proxies in ``fronts``. Proxies created through the API are added to it."""
         self._fronts = fronts
 
     def application(self) -> web.Application:
-        """What is served."""
+        """Return the aiohttp application with the API's routes."""
         application = web.Application(
             middlewares=[no_web_pages, _explained], client_max_size=64 << 10
         )
@@ -126,7 +126,7 @@ class Api:
         )
         return application
 
-    # --- all of them ----------------------------------------------------------------------------
+    # --- all proxies ------------------------------------------------------------------------------
 
     async def _version(self, _: web.Request) -> web.Response:
         return _answer({"version": VERSION})
@@ -180,7 +180,7 @@ class Api:
         if front is not None:
             front.close()
 
-    # --- one of them ----------------------------------------------------------------------------
+    # --- one proxy --------------------------------------------------------------------------------
 
     def _front(self, request: web.Request) -> Front:
         front = self._fronts.get(request.match_info["proxy"])
@@ -208,7 +208,7 @@ class Api:
         self._drop(self._front(request).name)
         return _answer(None, HTTPStatus.NO_CONTENT)
 
-    # --- their toxics ---------------------------------------------------------------------------
+    # --- toxics -----------------------------------------------------------------------------------
 
     def _toxic(self, request: web.Request) -> Toxic:
         toxic = self._front(request).toxics.get(request.match_info["toxic"])

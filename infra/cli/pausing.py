@@ -1,8 +1,8 @@
-"""Takes all tasks of an environment to zero, and back, without a vote or a ledger lost.
+"""Scales all ECS tasks of an environment to zero and back, without losing votes or ledgers.
 
-Every step is waited for before the next begins, and does nothing where it was done already: what was
-interrupted is called again. What is on disk, in tables and in streams is not touched. The NAT gateways go
-too, since they cost more than all else that stands still; their addresses stay.
+Each step completes before the next one starts and is idempotent, so an interrupted command can be
+run again. Data on disk, in tables and in streams is untouched. The NAT gateways are removed too,
+because they cost more than all other idle resources. Their IP addresses are kept.
 """
 
 import json
@@ -47,16 +47,19 @@ from infra.names import Names
 __all__ = ["Pauser", "held_still", "refuse_at_rest"]
 
 STEP_S = 900.0
-"""A task may take 30 s to end, and minutes to start where its image has to be fetched."""
+"""Timeout per step.
+
+A task can take 30 s to stop, and minutes to start if its image must be pulled.
+"""
 STOPPED = "STOPPED"
 RUNNING = "RUNNING"
 
 
 def refuse_at_rest(cloud: Cloud, place: Environment) -> None:
-    """Refuse to deploy to what is paused: CloudFormation would start some tasks, in any order.
+    """Reject a deployment to a paused environment, where CloudFormation would start tasks out of order.
 
     Raises:
-        CommandError: it is paused, or nobody may ask whether it is.
+        CommandError: The environment is paused, or its state cannot be queried.
     """
     try:
         rest = rest_of(wanted_tasks(describe_services(cloud, Names(place).cluster)))
@@ -70,11 +73,11 @@ def refuse_at_rest(cloud: Cloud, place: Environment) -> None:
 
 @contextmanager
 def held_still(shelf: Shelf, standing: Standing) -> Generator[threading.Event]:
-    """Keep everybody else from deploying for as long as the block lasts; set when that is lost.
+    """Hold the local and account deployment locks. Yield an event that is set if the lock is lost.
 
     Raises:
-        Held: somebody deploys it now.
-        Malformed: a deployment was left unfinished.
+        Held: Another deployment is in progress.
+        Malformed: An earlier deployment is unfinished.
     """
     cloud = standing.cloud
     now_ms = time.time_ns() // 1_000_000
@@ -94,7 +97,7 @@ def held_still(shelf: Shelf, standing: Standing) -> Generator[threading.Event]:
 
 
 class Pauser:
-    """Pauses and resumes what stands in one environment."""
+    """Pauses and resumes one deployed environment."""
 
     def __init__(
         self,
@@ -103,7 +106,10 @@ class Pauser:
         tell: Callable[[str], None],
         lost: threading.Event,
     ) -> None:
-        """``lost`` is set when somebody else may deploy: nothing new is begun then."""
+        """Prepare the steps.
+
+        No further step starts once ``lost`` signals that the lock was lost.
+        """
         self._place = place
         self._cloud: Cloud = standing.cloud
         self._tell = tell
@@ -115,15 +121,15 @@ class Pauser:
 
     @property
     def bill(self) -> tuple[CostPart, ...]:
-        """What an idle month costs, and what of it is left in a pause."""
+        """The monthly idle cost by component, both when running and when paused."""
         return parts_of(template_of(stack) for stack in self._stacks)
 
     def pause(self) -> None:
-        """End all tasks, who votes first, then the gateways of the net.
+        """Stop all tasks, starting with the voting agents, then remove the NAT gateways.
 
         Raises:
-            CloudFailed: a step did not come to its end; says which and what to do.
-            ClientError: the account refuses.
+            CloudFailed: A step did not complete. The message names the step and the fix.
+            ClientError: AWS rejected a request.
         """
         end_tunnels(self._cloud, Names(self._place), self._tell)
         for step in self._steps:
@@ -131,11 +137,11 @@ class Pauser:
         self._change_gateways(open_=False)
 
     def resume(self) -> None:
-        """Bring everything back the other way round.
+        """Restore the NAT gateways and start all tasks, in the reverse order of ``pause``.
 
         Raises:
-            CloudFailed: a step did not come to its end; says which and what to do.
-            ClientError: the account refuses.
+            CloudFailed: A step did not complete. The message names the step and the fix.
+            ClientError: AWS rejected a request.
         """
         self._change_gateways(open_=True)
         for step in reversed(self._steps):
@@ -144,7 +150,7 @@ class Pauser:
     # --- tasks ----------------------------------------------------------------------------------
 
     def _scale(self, step: Step, *, awake: bool) -> None:
-        """Order a step's tasks to end or to start, and wait until every one of them has."""
+        """Stop or start the tasks of one step, and wait until all of them have done so."""
         self._go_on_only_alone()
         began, before = time.monotonic(), -1
         self._tell(f"{step.name}: told to {'start' if awake else 'end'}")
@@ -163,7 +169,7 @@ class Pauser:
         self._tell(f"{step.name}: all {done}, after {time.monotonic() - began:.0f} s")
 
     def _left(self, workloads: Sequence[Workload], *, awake: bool) -> list[str]:
-        """The services that are not yet where they should be."""
+        """Return the ECS services that have not reached the desired state yet."""
         clusters = {one.cluster for one in workloads}
         statuses = {cluster: task_statuses(self._cloud, cluster) for cluster in clusters}
         left = []
@@ -182,10 +188,10 @@ class Pauser:
             "then give the same command again"
         )
 
-    # --- the net --------------------------------------------------------------------------------
+    # --- NAT gateways -----------------------------------------------------------------------------
 
     def _change_gateways(self, *, open_: bool) -> None:
-        """Let CloudFormation take the NAT gateways away, or make them again."""
+        """Remove or recreate the NAT gateways through CloudFormation."""
         for stack in self._stacks:
             whole = template_of(stack)
             paused = without_gateways(whole)
@@ -195,13 +201,13 @@ class Pauser:
                 self._tell(f"NAT gateways: {'there' if open_ else 'gone, their addresses stay'}")
 
     def _update(self, stack: StackOf, template: dict[str, object]) -> None:
-        """Give a stack another template, and wait until it is as that says."""
+        """Update a stack to ``template`` and wait until the update is complete."""
         self._cloud.settle([stack.name])
         follower = Follower(self._cloud, [stack.name], {}, {}, self._tell_of_gateways)
         try:
             self._cloud.client("cloudformation").update_stack(
                 StackName=stack.name,
-                # Without a blank: 51,200 bytes are the most that is taken so.
+                # Compact JSON, because an inline template is limited to 51,200 bytes.
                 TemplateBody=json.dumps(template, separators=(",", ":")),
                 Capabilities=["CAPABILITY_NAMED_IAM"],
             )
@@ -215,7 +221,10 @@ class Pauser:
             raise CloudFailed(f"{stack.name} is in {fact.status}: {why}")
 
     def _tell_of_gateways(self, line: Progress) -> None:
-        """Tell what takes minutes, and what failed; the rest of the stack stays as it is."""
+        """Report only NAT gateway events, which take minutes, and failures.
+
+        Nothing else changes.
+        """
         if line.kind == GATEWAY or line.status.endswith("_FAILED"):
             self._tell(progress_line(line))
 

@@ -1,4 +1,7 @@
-"""What the verbs of ``main.py deploy`` do, once everything is installed."""
+"""The subcommands of ``main.py deploy``.
+
+Import this module only after dependencies are installed.
+"""
 
 import argparse
 import sys
@@ -25,15 +28,15 @@ if TYPE_CHECKING:
 __all__ = ["perform"]
 
 WAITS = 3
-"""The plan waits for somebody's approval."""
+"""Exit code when the plan is waiting for approval."""
 SHOWN_RUNS = 20
 
 
 def perform(args: argparse.Namespace) -> int:
-    """Do what the verb says.
+    """Run the requested subcommand and return its exit code.
 
     Raises:
-        CommandError: it cannot be done; says why and what to do about it.
+        CommandError: The subcommand failed. The message gives the reason and the fix.
     """
     shelf = Shelf(args.state or default_root(), args.environment)
     try:
@@ -59,7 +62,7 @@ def _say(line: str) -> None:
     print(f"{time.strftime('%H:%M:%S')}  {plain(line)}", flush=True)
 
 
-# --- runs ------------------------------------------------------------------------------------------
+# --- deployment runs ------------------------------------------------------------------------------
 
 
 def _run(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
@@ -90,14 +93,14 @@ def _run(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
 
 
 def wish(args: argparse.Namespace, kind: Kind) -> "Desired":
-    """What the arguments ask for."""
+    """Build the deployment request from the command-line arguments."""
     from infra.deploy.conductor import Desired
 
     return Desired(kind, args.approve, args.confirm, args.number or 0)
 
 
 def _check_wish(args: argparse.Namespace, place: Environment, shelf: Shelf, kind: Kind) -> None:
-    """Refuse what must not even begin."""
+    """Reject a request that is not allowed, before a run starts."""
     from infra.environments import Approval
 
     if kind is Kind.DESTROY and place.protected:
@@ -114,7 +117,7 @@ def _check_wish(args: argparse.Namespace, place: Environment, shelf: Shelf, kind
 
 
 def _outcome(args: argparse.Namespace, place: Environment, run: Run, folder: RunFolder) -> int:
-    """Tell how the run ended; its exit code."""
+    """Print the result of a run and return its exit code."""
     if args.json is not None:
         _write(args.json, {"run": run, "folder": str(folder.path)})
     if folder.plan.exists() and run.phase is Phase.APPROVAL:
@@ -136,7 +139,7 @@ def _outcome(args: argparse.Namespace, place: Environment, run: Run, folder: Run
 
 
 def _standing(shelf: Shelf) -> str:
-    """Where the newest run stands, for whoever was interrupted."""
+    """Describe the state of the latest run, for use after an interruption."""
     folder = shelf.newest()
     if folder is None:
         return "nothing was begun"
@@ -153,7 +156,7 @@ def _standing(shelf: Shelf) -> str:
 
 
 def _asker(place: Environment) -> "Asker":
-    """Asks at the terminal; nobody where there is none."""
+    """Return a function that prompts for approval, or returns None if there is no terminal."""
 
     def ask(plan: Plan, digest: str) -> Approved | Stopped | None:
         if not (sys.stdin.isatty() and sys.stdout.isatty()):
@@ -173,11 +176,11 @@ def _asker(place: Environment) -> "Asker":
     return ask
 
 
-# --- resting ---------------------------------------------------------------------------------------
+# --- pause and resume -----------------------------------------------------------------------------
 
 
 def _rest(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
-    """Pause or resume, then ask how everything is, so that screens know too."""
+    """Pause or resume the environment, then run the health checks so that UIs show the new state."""
     from botocore.exceptions import BotoCoreError, ClientError
 
     from infra.cli.pausing import Pauser, held_still
@@ -216,7 +219,7 @@ def _rest(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
     return _health(args, place, shelf)
 
 
-# --- looking ---------------------------------------------------------------------------------------
+# --- read-only subcommands ------------------------------------------------------------------------
 
 
 def _health(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
@@ -242,7 +245,7 @@ def _health(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
 
 
 def _compare(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
-    """Show what would change, with no right but to read."""
+    """Show what a deployment would change, using only read permissions."""
     from infra.app import SynthesisFailed, synthesise
     from infra.deploy.cloud import CloudFailed
     from infra.deploy.ground import reach
@@ -284,7 +287,7 @@ def _history(args: argparse.Namespace, shelf: Shelf) -> int:
 
 
 def began_at(folder: RunFolder) -> str:
-    """When a run began, in UTC."""
+    """Return the start time of a run as a UTC string."""
     lines = folder.lines()
     at_ms = lines[0].at_ms if lines else 0
     return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ")

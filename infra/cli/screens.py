@@ -1,4 +1,4 @@
-"""``main.py deploy screens``: a screen, or any command that takes ``--connect``, at a deployed engine."""
+"""``main.py deploy screens``: connects a UI or any ``--connect`` command to a deployed engine."""
 
 import argparse
 import json
@@ -36,14 +36,16 @@ from infra.target import WrongTarget
 __all__ = ["look", "steps_by_hand"]
 
 ENDS_WITHIN_S = 5.0
-"""A screen that was told to."""
+"""Time that a UI client gets to exit after SIGTERM."""
 
 
 def look(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
-    """Open what the arguments ask for, and take the way there away at the end; the exit code of what was open.
+    """Open a tunnel, run the requested client through it, and return the client's exit code.
+
+    The tunnel is closed afterwards.
 
     Raises:
-        CommandError: the engine cannot be reached; says why, and what to do.
+        CommandError: The engine is unreachable. The message gives the reason and the fix.
     """
     try:
         return _look(args, place, shelf, reach(place, shelf))
@@ -62,7 +64,7 @@ def _look(args: argparse.Namespace, place: Environment, shelf: Shelf, cloud: Clo
     if not args.accept:
         acquaint(place, heard, engines)
     elif names.prefix in engines.names() and engines.read(names.prefix).cluster != heard.cluster:
-        engines.forget(names.prefix)  # It was destroyed, and founded anew.
+        engines.forget(names.prefix)  # The cluster was destroyed and bootstrapped again.
     if args.print:
         print("\n".join(steps_by_hand(names, find_way(cloud, names), port)))
         return 0
@@ -87,21 +89,21 @@ def _wanted(args: argparse.Namespace) -> Sequence[str]:
 
 
 def _unwind_when_told_to_end() -> None:
-    """Have the task end with us when we are killed, or our terminal is closed."""
+    """Exit cleanly on SIGTERM or SIGHUP, so that the tunnel task is stopped too."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
 
 
 def _main(*words: str) -> int:
-    """Run a command of ours at this terminal; its exit code."""
-    # Ctrl-C is for that command, which says what it means there.
+    """Run a ``main.py`` command in this terminal and return its exit code."""
+    # Leave Ctrl-C to the child command, which handles it in its own way.
     before = signal.signal(signal.SIGINT, lambda *_: None)
     try:
         with subprocess.Popen([sys.executable, str(REPOSITORY / "main.py"), *words]) as child:
             try:
                 return child.wait()
             except SystemExit:
-                child.terminate()  # A screen gives the terminal back.
+                child.terminate()  # Lets the UI restore the terminal.
                 with suppress(subprocess.TimeoutExpired):
                     child.wait(ENDS_WITHIN_S)
                 child.kill()
@@ -111,10 +113,10 @@ def _main(*words: str) -> int:
 
 
 def _require_free(port: int, name: str) -> None:
-    """Refuse a port that is taken.
+    """Check that a local port is free.
 
     Raises:
-        CommandError: it is.
+        CommandError: The port is in use.
     """
     try:
         with socket.create_server(("127.0.0.1", port)):
@@ -131,7 +133,7 @@ def _say(line: str) -> None:
 
 
 def steps_by_hand(names: Names, way: Way, port: int) -> Iterator[str]:
-    """What the command does, as commands of AWS's own (pure)."""
+    """Yield the AWS CLI commands that are equivalent to this command. No I/O."""
     cluster = names.tunnel
     task = run_task(names, way, port)
     yield "# 1. a task that screens reach the engine through; its answer has the TASK's id"

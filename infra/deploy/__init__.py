@@ -1,6 +1,6 @@
-"""Deploying through real CDK: plan, approve, apply, check, bake, and the way back.
+"""Deployment with the CDK: plan, approve, apply, check, bake and roll back.
 
-``machine`` is the core: a run is the fold of its journal. ``hazards``, ``permissions``, ``cost``,
-``stacks`` and ``progress`` judge what the cloud says, and are pure too. ``conductor`` carries out
-what the machine asks for, with ``cdk`` and ``cloud`` as its hands.
+``machine`` is the core: a state machine that derives a run's state from its journal. ``hazards``,
+``permissions``, ``cost``, ``stacks`` and ``progress`` evaluate data from AWS and also do no I/O.
+``conductor`` executes the steps that the state machine requests, using ``cdk`` and ``cloud``.
 """

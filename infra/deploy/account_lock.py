@@ -1,8 +1,8 @@
-"""One deployment at a time in an account, whatever machine it comes from.
+"""A lock that allows only one deployment at a time in an account, across all machines.
 
-An object in the CDK's bucket, written only if it is not there (S3, ``If-None-Match: *``), renewed
-while the run lives, and taken over by its ETag (``If-Match``) when it was not renewed for a while.
-Time is S3's own (``Date`` against ``LastModified``), so clocks that differ do no harm.
+The lock is an object in the CDK's S3 bucket, created with ``If-None-Match: *`` and renewed during
+the run. A stale lock is taken over by its ETag (``If-Match``). Its age comes from S3's own clock
+(``Date`` minus ``LastModified``), so clock skew between machines does not matter.
 """
 
 import os
@@ -25,10 +25,10 @@ RENEW_S = 20.0
 
 
 class AccountLock:
-    """The lock of one environment in its account.
+    """The deployment lock of one environment in its AWS account.
 
-    ``lost`` is set when it could not be renewed and somebody else may have it: whoever holds it
-    begins nothing new then.
+    ``lost`` is set when a renewal fails and another process may hold the lock. The holder must not
+    start any new step after that.
     """
 
     def __init__(
@@ -53,11 +53,11 @@ class AccountLock:
 
     @contextmanager
     def held(self) -> Generator["AccountLock"]:
-        """Hold it for as long as the block lasts, renewed by a thread.
+        """Hold the lock inside the context, renewing it from a background thread.
 
         Raises:
-            Held: somebody else has it.
-            ClientError: the bucket cannot be written.
+            Held: Another process holds the lock.
+            ClientError: The bucket is not writable.
         """
         self._acquire()
         renewer = threading.Thread(target=self._renew, name="lock", daemon=True)
@@ -94,13 +94,13 @@ class AccountLock:
             raise
 
     def _is_ours_and_dead(self, holder: Holder | None) -> bool:
-        """Whether it was left by a process of this machine and user that is no more."""
+        """Check whether the holder is a process of this machine and user that has since exited."""
         if holder is None or holder.who != self._holder.who or holder.pid == os.getpid():
             return False
         return not Path(f"/proc/{holder.pid}").exists()
 
     def _look(self) -> tuple[Holder | None, str, float | None]:
-        """Who holds it, its ETag and how long ago it was renewed; nobody: None and an empty ETag."""
+        """Return the lock's holder, ETag and age in seconds, or ``(None, "", None)`` if it is free."""
         try:
             found = self._s3.get_object(Bucket=self._bucket, Key=self._key)
         except ClientError as error:
@@ -142,7 +142,7 @@ class AccountLock:
             if etag == self._etag:
                 self._s3.delete_object(Bucket=self._bucket, Key=self._key)
         except (ClientError, BotoCoreError):
-            # It counts as dead in a minute and a half.
+            # The lock becomes stale after 90 s anyway.
             return
 
 

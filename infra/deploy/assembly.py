@@ -1,7 +1,8 @@
-"""A cloud assembly: what the CDK synthesised once, its digest, its stacks and their order.
+"""Reads a CDK cloud assembly: its digest, its stacks and their dependency order.
 
-It is never changed: what was planned is what is applied, and what is rolled back to is what once was
-good. So that another machine can go back to it too, the last good one is kept in the CDK's bucket.
+An assembly is never modified, so a deployment applies exactly what was planned and a rollback
+restores exactly what was good. The last known good assembly is stored in the CDK's bucket, so that
+any machine can roll back to it.
 """
 
 import gzip
@@ -33,26 +34,32 @@ __all__ = [
 ]
 
 MAX_ARCHIVE_BYTES = 256 << 20
-"""Of an assembly, packed and unpacked: templates and the code of functions, of which AWS takes as much."""
+"""Maximum size of an assembly, packed or unpacked.
+
+It holds templates and Lambda code, for which AWS has about the same limit.
+"""
 MAX_FILE_BYTES = 16 << 20
-"""CloudFormation takes templates of one megabyte; the CDK's own files are longer."""
+"""Maximum size of a JSON file.
+
+CloudFormation limits templates to 1 MB, but the CDK's own files are larger.
+"""
 VOLATILE = frozenset({"validation-report.json", ".cache"})
-"""Written by the CDK's command line when it looks at an assembly."""
+"""Files that the CDK CLI writes when it reads an assembly. They are left out of the digest."""
 
 
 class StackOf(msgspec.Struct, frozen=True):
-    """One stack of an assembly."""
+    """One stack in a cloud assembly."""
 
     name: str
     template: Path
     after: tuple[str, ...]
-    """The names of the stacks that it stands on."""
+    """The names of the stacks that this stack depends on."""
     protected: bool = False
-    """Whether CloudFormation shall refuse to delete it."""
+    """Whether the stack has termination protection."""
 
 
 class GoodRecord(msgspec.Struct, frozen=True):
-    """What the account says was good last."""
+    """The account's record of the last known good deployment."""
 
     run: int
     assembly: str
@@ -61,7 +68,7 @@ class GoodRecord(msgspec.Struct, frozen=True):
 
 
 def digest_of_folder(folder: Path) -> str:
-    """The digest over all files of an assembly, in hexadecimal."""
+    """Return the hexadecimal SHA-256 digest of an assembly's files."""
     digest = hashlib.sha256()
     for path in sorted(folder.rglob("*")):
         if path.is_file() and path.relative_to(folder).parts[0] not in VOLATILE:
@@ -71,10 +78,10 @@ def digest_of_folder(folder: Path) -> str:
 
 
 def stacks_of(folder: Path) -> list[StackOf]:
-    """The stacks of an assembly, those that others stand on first.
+    """Return the stacks of an assembly, dependencies first.
 
     Raises:
-        Malformed: this is no assembly; names the file.
+        Malformed: The directory is not a valid assembly. The message names the file.
     """
     artifacts = _read(folder / "manifest.json").get("artifacts", {})
     stacks: dict[str, tuple[StackOf, list[str]]] = {}
@@ -105,7 +112,7 @@ def _name(artifacts: dict[str, Any], key: str) -> str:
 
 
 def _ordered(needs: dict[str, list[str]]) -> list[str]:
-    """Keys so that each comes after what it needs (Kahn 1962); ties by name."""
+    """Sort keys topologically, dependencies first (Kahn 1962). Ties are sorted by name."""
     placed: list[str] = []
     while len(placed) < len(needs):
         free = sorted(
@@ -122,19 +129,19 @@ def _ordered(needs: dict[str, list[str]]) -> list[str]:
 
 
 def template_of(stack: StackOf) -> dict[str, Any]:
-    """A stack's template.
+    """Read a stack's CloudFormation template.
 
     Raises:
-        Malformed: it cannot be read.
+        Malformed: The template is unreadable.
     """
     return _read(stack.template)
 
 
 def build_of(folder: Path) -> str:
-    """The build that an assembly's functions will say they are; empty where none says any.
+    """Return the build identifier that an assembly's Lambda functions report, or ``""`` if none does.
 
     Raises:
-        Malformed: this is no assembly.
+        Malformed: The directory is not a valid assembly.
     """
     for stack in stacks_of(folder):
         for resource in template_of(stack).get("Resources", {}).values():
@@ -158,14 +165,14 @@ def _read(path: Path) -> dict[str, Any]:
     return found
 
 
-# --- the copy in the account -----------------------------------------------------------------------
+# --- the copy in S3 -------------------------------------------------------------------------------
 
 
 def send_good(s3: AwsClient, bucket: str, prefix: str, folder: Path, good: GoodRecord) -> None:
-    """Keep an assembly in the account, and say that it is what was good last.
+    """Upload an assembly to S3 and record it as the last known good one.
 
     Raises:
-        ClientError: the bucket cannot be written.
+        ClientError: The bucket is not writable.
     """
     key = f"{prefix}/{good.assembly}.tar.gz"
     archive = io.BytesIO()
@@ -176,11 +183,11 @@ def send_good(s3: AwsClient, bucket: str, prefix: str, folder: Path, good: GoodR
 
 
 def good_record(s3: AwsClient, bucket: str, prefix: str) -> GoodRecord | None:
-    """What the account says was good last; None when nothing ever was.
+    """Return the account's record of the last known good deployment, or None if there is none.
 
     Raises:
-        Malformed: it says something that cannot be read.
-        ClientError: the bucket cannot be read.
+        Malformed: The record is invalid.
+        ClientError: The bucket is not readable.
     """
     try:
         body = s3.get_object(Bucket=bucket, Key=f"{prefix}/good.json")["Body"].read(1 << 16)
@@ -195,10 +202,10 @@ def good_record(s3: AwsClient, bucket: str, prefix: str) -> GoodRecord | None:
 
 
 def fetch_good(s3: AwsClient, bucket: str, prefix: str, good: GoodRecord, folder: Path) -> None:
-    """Bring an assembly back from the account into ``folder``, which must not exist.
+    """Download an assembly from S3 into the directory ``folder``, which must not exist.
 
     Raises:
-        Malformed: what the account keeps is not what it says.
+        Malformed: The archive is unreadable, too large, or does not match its recorded digest.
     """
     where = f"s3://{bucket}/{prefix}/{good.assembly}.tar.gz"
     with whole_folder(folder) as scratch:
@@ -228,11 +235,11 @@ def fetch_good(s3: AwsClient, bucket: str, prefix: str, good: GoodRecord, folder
 
 
 def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
-    """Nothing outside ``folder``, no devices, no links out of it."""
+    """Extract an archive safely: no paths or links outside ``folder``, and no device files."""
     if hasattr(tarfile, "data_filter"):
         tar.extractall(folder, filter="data")
         return
-    # Debian 12 has a Python from before that filter.
+    # The Python in Debian 12 predates the ``data`` filter.
     for member in tar:
         name = Path(member.name)
         if name.is_absolute() or ".." in name.parts or not (member.isfile() or member.isdir()):

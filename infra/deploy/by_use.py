@@ -1,6 +1,6 @@
-"""What of Bedrock costs by use, each thing with its price in words (pure).
+"""Describes the usage-based prices of Bedrock resources. No I/O.
 
-List prices of us-east-1. What stands still is in ``infra.deploy.cost``.
+Prices are us-east-1 list prices. Fixed costs are in ``infra.deploy.cost``.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,7 +19,7 @@ _SEARCHED = {
 
 
 def prices_by_use(templates: Iterable[dict[str, Any]]) -> tuple[str, ...]:
-    """A line for each model, guardrail and knowledge base."""
+    """Return a line with the price of each model, guardrail and knowledge base."""
     return tuple(dict.fromkeys(line for template in templates for line in _lines(template)))
 
 

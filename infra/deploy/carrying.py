@@ -1,8 +1,8 @@
-"""Lets CloudFormation do what was decided: change sets carried out, stacks taken away.
+"""Executes change sets and deletes stacks through CloudFormation.
 
-Several stacks at a time, as far as the order in which they stand on each other allows. The CDK's command
-line prepares; it could do this too, but looks at one stack after the other and only every five
-seconds (measured on the emulator: 50 of 58 s for nine stacks that had gone at once).
+Stacks are processed in parallel as far as their dependencies allow. The CDK CLI only prepares the
+change sets. It could execute them too, but it polls one stack at a time and only every five
+seconds. On the emulator, that waiting took 50 of 58 s for nine stacks that were deleted instantly.
 """
 
 import time
@@ -20,12 +20,12 @@ __all__ = ["carry_out", "take_away"]
 def carry_out(
     cloud: Cloud, stacks: Sequence[StackOf], change_set: str, follower: Follower
 ) -> Succeeded | Broke:
-    """Carry out the change sets called ``change_set``, each stack's after those it stands on.
+    """Execute the change set named ``change_set`` in each stack, in dependency order.
 
-    May be called again after a crash: what was carried out already is seen and not repeated.
+    It is safe to call this again after a crash: change sets that were already executed are skipped.
 
     Raises:
-        CloudFailed: the account cannot be asked, or does not begin.
+        CloudFailed: AWS cannot be queried, or the execution does not start.
     """
     known = {stack.name: stack for stack in stacks}
     needs = {name: stack.after for name, stack in known.items()}
@@ -47,10 +47,10 @@ def carry_out(
 
 
 def take_away(cloud: Cloud, stacks: Sequence[StackOf], follower: Follower) -> Succeeded | Broke:
-    """Delete ``stacks``, each after those that stand on it; those that are gone are passed over.
+    """Delete ``stacks`` in reverse dependency order, skipping those that no longer exist.
 
     Raises:
-        CloudFailed: the account cannot be asked, or refuses: a protected stack, for instance.
+        CloudFailed: AWS cannot be queried or rejects a deletion, for example of a protected stack.
     """
     needs = {stack.name: stack.after for stack in stacks}
     asked: set[str] = set()
@@ -64,7 +64,7 @@ def take_away(cloud: Cloud, stacks: Sequence[StackOf], follower: Follower) -> Su
         if failed := [it for it in left if it.name in asked and it.status == "DELETE_FAILED"]:
             names = ", ".join(f"{fact.name} ({fact.reason or fact.status})" for fact in failed)
             return Broke(f"{names}: still there; {follower.first_failure}")
-        # A stack that was left half deleted by an earlier try is asked again, once.
+        # A stack that an earlier attempt left partly deleted is retried once.
         ready = [name for name in removable(left, needs) if name not in asked]
         for name in ready:
             cloud.begin_delete(name)

@@ -1,7 +1,7 @@
-"""The CDK's command line as a child of ours: one command at a time, its words kept in a log.
+"""Runs the CDK CLI as a child process, one command at a time, and logs its output.
 
-What it prints is for the log alone. What is decided is decided by its exit code and by what
-CloudFormation says (``cloud``): the CDK's text is no interface.
+The output is not a stable interface and is used only for logs and error messages. Decisions are
+based on the exit code and on CloudFormation's status (``cloud``).
 """
 
 import os
@@ -21,23 +21,23 @@ QUIET = ("--no-color", "--ci", "--no-notices")
 STEP_S = 3600.0
 TAIL_LINES = 12
 LAST_BYTES = 1 << 20
-"""Of a log, in which they are sought."""
+"""How much of the end of the log is read to find the last lines."""
 
 
 class CdkFailed(Exception):
-    """A command of the CDK failed; the message holds the line that says why."""
+    """A CDK command failed. The message includes the output line with the reason."""
 
     def __init__(self, message: str, code: int) -> None:
         super().__init__(message)
         self.code = code
-        """Its exit code; negative: the signal that ended it."""
+        """The exit code, or the negated signal number if a signal ended the command."""
 
 
 class Cdk:
-    """Runs the CDK with one environment and one log."""
+    """Runs CDK commands with one set of environment variables and one log file."""
 
     def __init__(self, environment: Mapping[str, str], log: Path) -> None:
-        """``environment`` holds what names the target: credentials, region and endpoints."""
+        """Use the variables in ``environment`` for the target's credentials, region and endpoints."""
         self._environment = {
             **os.environ,
             **environment,
@@ -46,31 +46,31 @@ class Cdk:
         }
         self._log = log
         self.pid = 0
-        """Of the command that runs now; 0 while none does."""
+        """Process ID of the running command, or 0 if none is running."""
 
     def synth(
         self, application: Sequence[str], out: Path, meanwhile: Callable[[], None] = lambda: None
     ) -> None:
-        """Run the program that writes the assembly to ``out``; ``meanwhile`` is done while it works.
+        """Run the app that writes the assembly to ``out``, and call ``meanwhile`` while it runs.
 
         Raises:
-            CdkFailed: it did not.
+            CdkFailed: The synthesis failed.
         """
         self._run([*application, str(out)], "synth", meanwhile)
 
     def bootstrap(self, account: str, region: str) -> None:
-        """Make what the CDK needs in the account: a bucket and roles. Changes nothing when current.
+        """Create the CDK's bucket and roles in the account. Nothing changes if they are up to date.
 
         Raises:
-            CdkFailed: it could not.
+            CdkFailed: The bootstrap failed.
         """
         self._cdk("bootstrap", f"aws://{account}/{region}")
 
     def prepare(self, assembly: Path, stacks: Sequence[str], change_set: str) -> None:
-        """Publish the assets and make a change set of each stack, without carrying it out.
+        """Publish the assets and create a change set for each stack, without executing it.
 
         Raises:
-            CdkFailed: one of them could not be made.
+            CdkFailed: A change set could not be created.
         """
         how = ("--method=prepare-change-set", "--change-set-name", change_set)
         self._cdk("deploy", *stacks, "--app", str(assembly), *how, *_HURRY)
@@ -114,7 +114,7 @@ class Cdk:
             ) from None
 
     def _why(self, start: int, code: int) -> str:
-        """The line of the log that says why; the signal where one ended it."""
+        """Return the log line that explains a failure, or the signal that ended the command."""
         if code < 0:
             return f"ended by {signal.Signals(-code).name}"
         with self._log.open("rb") as log:
@@ -135,18 +135,24 @@ _HURRY = (
     "--concurrency",
     "4",
 )
-"""Approval was ours to ask; at most four of ours stand beside each other."""
+"""Options for ``cdk deploy``.
+
+This tool handles approval itself. At most four of its stacks are independent of each other.
+"""
 
 
 def _tie() -> Callable[[], None] | None:
-    """Dies with us; the kernel watches threads, so only the main thread can tie it."""
+    """Return a hook that ties a child's life to this process, or None outside the main thread.
+
+    The parent-death signal fires when the parent thread exits, so only the main thread can use it.
+    """
     if threading.current_thread() is threading.main_thread():
         return dying_with(os.getpid())
     return None
 
 
 def _end(child: "subprocess.Popen[bytes]") -> None:
-    """End the command and all that it started; nothing to do where it has ended."""
+    """Terminate the command and its process group if it is still running."""
     if child.poll() is None:
         os.killpg(child.pid, signal.SIGTERM)
         try:

@@ -1,7 +1,8 @@
-"""What is asked of an account beside what the CDK does: statuses, change sets, events, outputs.
+"""The AWS calls made outside the CDK: stack statuses, change sets, events and outputs.
 
-One session, whose endpoint and credentials come from the environment alone: the emulator and AWS
-differ in nothing here. Throttled calls are tried again by botocore (adaptive, ten times).
+All calls use one session whose endpoint and credentials come only from environment variables, so
+the code is the same for AWS and the emulator. botocore retries throttled calls (adaptive mode, ten
+attempts).
 """
 
 import json
@@ -23,37 +24,40 @@ __all__ = ["Cloud", "CloudFailed"]
 
 TRIES = 10
 SETTLE_S = 3600.0
-"""CloudFormation itself gives up on a stabilising ECS service after three hours; a person before."""
+"""Maximum wait for a stack.
+
+CloudFormation waits three hours for an ECS service to stabilise, which is too long for a user.
+"""
 POLL_S = 2.0
-"""An account answers some ten such questions a second, for everybody who asks it."""
+"""Polling interval. An account allows about ten such requests per second, shared by all clients."""
 LOOPBACK_POLL_S = 0.2
-"""The emulator has no such limit."""
+"""Polling interval for the emulator, which has no rate limit."""
 ABSENT = ("does not exist", "ChangeSetNotFound")
 
 
 class CloudFailed(Exception):
-    """The account did not do what was asked; the message says what it answered."""
+    """An AWS operation failed. The message includes the response from AWS."""
 
     def __init__(self, message: str, given_up: Sequence[str] = ()) -> None:
         super().__init__(message)
         self.given_up = tuple(given_up)
-        """As ``Stack.Resource``: what would have to be given up so that a rollback can go on."""
+        """The resources, as ``Stack.Resource``, that must be skipped for a stuck rollback to continue."""
 
 
 class Cloud:
-    """One account and region, through boto3."""
+    """Access to one AWS account and region through boto3."""
 
     def __init__(self, session: boto3.Session, *, poll_s: float = POLL_S) -> None:
         self.session = session
         self.poll_s = poll_s
-        """Between two looks at what is on its way."""
+        """Interval between polls of an operation in progress."""
         self._making = threading.Lock()
         self._config = Config(retries={"mode": "adaptive", "max_attempts": TRIES})
         self._clients: dict[str, Any] = {}
 
     def client(self, service: str) -> AwsClient:
-        """A client of ``service``, made once."""
-        # Clients may be used by several threads, and made by one at a time (boto3's guide).
+        """Return the cached boto3 client for ``service``, creating it on first use."""
+        # Clients are thread-safe, but creating them is not (see the boto3 guide).
         with self._making:
             if service not in self._clients:
                 self._clients[service] = self.session.client(service, config=self._config)
@@ -66,10 +70,10 @@ class Cloud:
     # --- stacks ---------------------------------------------------------------------------------
 
     def fact(self, name: str, change_set: str = "") -> StackFact:
-        """What is true of a stack, and whether its change set still waits.
+        """Return a stack's status, and whether ``change_set`` is still waiting to be executed.
 
         Raises:
-            CloudFailed: the account cannot be asked.
+            CloudFailed: AWS cannot be queried.
         """
         try:
             stacks = self._formation.describe_stacks(StackName=name)["Stacks"]
@@ -95,10 +99,10 @@ class Cloud:
         return bool(found["ExecutionStatus"] == "AVAILABLE")
 
     def template(self, name: str) -> dict[str, Any]:
-        """What is deployed as ``name`` now; empty where nothing is.
+        """Return the deployed template of the stack ``name``, or ``{}`` if the stack does not exist.
 
         Raises:
-            CloudFailed: the account cannot be asked, or answers with no template.
+            CloudFailed: AWS cannot be queried, or the template is not JSON.
         """
         try:
             body = self._formation.get_template(StackName=name, TemplateStage="Original")
@@ -110,12 +114,12 @@ class Cloud:
         try:
             found = json.loads(text) if isinstance(text, str) else dict(text)
         except ValueError as error:
-            # Not one of ours: the CDK writes JSON.
+            # The CDK writes JSON, so this project did not create the stack.
             raise CloudFailed(f"{name}: its template is no JSON ({error})") from None
         return dict(found)
 
     def outputs(self, names: Sequence[str]) -> dict[str, str]:
-        """All outputs of the stacks ``names``; those that do not exist are passed over."""
+        """Return the outputs of the stacks ``names``, skipping stacks that do not exist."""
         found: dict[str, str] = {}
         for name in names:
             try:
@@ -136,10 +140,10 @@ class Cloud:
         told: Callable[[], None] = lambda: None,
         limit_s: float = SETTLE_S,
     ) -> list[StackFact]:
-        """Wait until none of the stacks is on its way any more.
+        """Wait until none of the stacks has an operation in progress, and return their statuses.
 
         Raises:
-            CloudFailed: one of them still is after ``limit_s``.
+            CloudFailed: An operation is still in progress after ``limit_s``.
         """
         deadline = time.monotonic() + limit_s
         while True:
@@ -153,7 +157,7 @@ class Cloud:
             time.sleep(self.poll_s)
 
     def events(self, name: str, since_s: float) -> list[ResourceEvent]:
-        """The events of a stack since ``since_s`` (Unix seconds), oldest first."""
+        """Return a stack's events since ``since_s`` (Unix seconds), oldest first."""
         found: list[ResourceEvent] = []
         try:
             pages = self._formation.get_paginator("describe_stack_events").paginate(StackName=name)
@@ -180,10 +184,10 @@ class Cloud:
     # --- change sets ----------------------------------------------------------------------------
 
     def changes(self, name: str, change_set: str) -> tuple[Change, ...]:
-        """What a change set would do; nothing where there is none.
+        """Return the changes in a change set, or none if the change set does not exist.
 
         Raises:
-            CloudFailed: it could not be made, or the account cannot be asked.
+            CloudFailed: Creating the change set failed, or AWS cannot be queried.
         """
         entries: list[dict[str, Any]] = []
         token: dict[str, str] = {}
@@ -204,10 +208,10 @@ class Cloud:
             token = {"NextToken": page["NextToken"]}
 
     def execute(self, name: str, change_set: str, *, protected: bool) -> None:
-        """Let CloudFormation carry out a change set; it goes on whether we live or not.
+        """Start executing a change set. CloudFormation continues even if this process exits.
 
         Raises:
-            CloudFailed: it does not begin.
+            CloudFailed: The execution did not start.
         """
         try:
             if protected:
@@ -219,7 +223,7 @@ class Cloud:
             raise CloudFailed(f"{name}: {error}") from None
 
     def drop_change_set(self, name: str, change_set: str) -> None:
-        """Remove a change set, and the empty shell of a stack that was only ever planned."""
+        """Delete a change set, and also its stack if that was only planned and never created."""
         try:
             self._formation.delete_change_set(StackName=name, ChangeSetName=change_set)
             if self.fact(name).status == "REVIEW_IN_PROGRESS":
@@ -229,19 +233,19 @@ class Cloud:
             if not _absent(error):
                 raise CloudFailed(f"{name}: {error}") from None
 
-    # --- ways out -------------------------------------------------------------------------------
+    # --- recovering stuck stacks ------------------------------------------------------------------
 
     def help_out(
         self, facts: Sequence[StackFact], orphans: Mapping[str, Sequence[str]]
     ) -> list[str]:
-        """Bring stuck stacks back to where they can be changed; what was done, in words.
+        """Return stuck stacks to a state in which they can be updated, and describe the steps taken.
 
         Args:
-            facts: the stacks.
-            orphans: for each stack, resources that a person gives up: they stay as they are.
+            facts: The stacks' current statuses.
+            orphans: For each stack, the resources that the user chose to skip in a rollback.
 
         Raises:
-            CloudFailed: one of them stays stuck; the message says how a person can go on.
+            CloudFailed: A stack is still stuck. The message explains how to proceed.
         """
         told = []
         for fact in facts:
@@ -259,7 +263,7 @@ class Cloud:
         return told
 
     def _continue(self, name: str, skip: Sequence[str]) -> None:
-        # An empty list would be sent as one resource without a name.
+        # An empty list would be sent as one resource with an empty name.
         given_up = {"ResourcesToSkip": list(skip)} if skip else {}
         try:
             self._formation.continue_update_rollback(StackName=name, **given_up)
@@ -272,7 +276,7 @@ class Cloud:
             raise CloudFailed(f"{name} cannot roll back{named}: {fact.reason}", stuck)
 
     def _failed_to_roll_back(self, name: str) -> list[str]:
-        """The resources that CloudFormation may be told to pass over: those whose update failed."""
+        """Return the resources whose rollback failed, which CloudFormation allows to be skipped."""
         stuck: list[str] = []
         for event in reversed(self.events(name, 0.0)):
             if event.logical == name and event.status == "UPDATE_ROLLBACK_IN_PROGRESS":
@@ -282,10 +286,10 @@ class Cloud:
         return stuck
 
     def begin_delete(self, name: str) -> None:
-        """Let CloudFormation take a stack away; it goes on whether we live or not.
+        """Start deleting a stack. CloudFormation continues even if this process exits.
 
         Raises:
-            CloudFailed: it does not begin.
+            CloudFailed: The deletion did not start.
         """
         try:
             self._formation.delete_stack(StackName=name)
@@ -298,10 +302,10 @@ class Cloud:
         if fact.status:
             raise CloudFailed(f"{name} cannot be deleted ({fact.status}): {fact.reason}")
 
-    # --- beside the stacks ----------------------------------------------------------------------
+    # --- alarms and drift -------------------------------------------------------------------------
 
     def ringing(self, prefix: str) -> tuple[list[str], int]:
-        """The alarms under ``prefix`` that ring, and how many there are."""
+        """Return the firing alarms whose names start with ``prefix``, and the total with that prefix."""
         ringing, count = [], 0
         try:
             for page in (
@@ -318,10 +322,10 @@ class Cloud:
         return ringing, count
 
     def drifted(self, names: Sequence[str], limit_s: float = 60.0) -> list[str]:
-        """The resources that are not as their stacks say, as ``Stack.Logical``.
+        """Return the resources that have drifted from their templates, as ``Stack.Logical``.
 
         Raises:
-            CloudFailed: drift cannot be detected.
+            CloudFailed: Drift detection failed.
         """
         asked = {}
         found = []

@@ -1,8 +1,8 @@
-"""What a template would change of what is deployed, without asking CloudFormation (pure).
+"""Compares a deployed template with a new one without calling CloudFormation. No I/O.
 
-A change set has to be made before it can be read, and whoever can make one can have it carried out.
-Two templates can be compared by somebody who may only read. What is not known then is said: whether a
-changed resource is replaced depends on the property, and CloudFormation alone knows which.
+Creating a change set needs permissions that can also lead to its execution, whereas comparing
+templates needs only read access. Only CloudFormation knows which property changes replace a
+resource, so such replacements are reported as conditional.
 """
 
 from typing import Any
@@ -13,11 +13,11 @@ __all__ = ["changes_between"]
 
 Template = dict[str, Any]
 SILENT = frozenset({"Metadata", "DependsOn", "Properties"})
-"""Changes no resource by itself, or is compared property by property."""
+"""Resource attributes that do not change a resource, or that are compared property by property."""
 
 
 def changes_between(old: Template, new: Template) -> tuple[Change, ...]:
-    """The changes that lead from one template to the other, sorted by their logical ids."""
+    """Return the changes from the ``old`` template to the ``new`` one, sorted by logical ID."""
     before: dict[str, Template] = old.get("Resources", {})
     after: dict[str, Template] = new.get("Resources", {})
     found = []
@@ -39,7 +39,7 @@ def _kind(resource: Template) -> str:
 
 
 def _differing(old: Template, new: Template) -> tuple[str, ...]:
-    """The names of the properties and attributes that differ, sorted."""
+    """Return the sorted names of the properties and attributes that differ."""
     before, after = old.get("Properties") or {}, new.get("Properties") or {}
     names = {name for name in {*before, *after} if before.get(name) != after.get(name)}
     names |= {name for name in {*old, *new} - SILENT if old.get(name) != new.get(name)}

@@ -1,7 +1,7 @@
-"""Takes a run from event to event: does what is due, writes down what came of it, goes on.
+"""Drives a deployment run: executes the next step, records its result and repeats.
 
-Every event is on disk before the next thing is done. After a crash the conductor folds the journal
-and does what is due then.
+Each event is written to disk before the next step starts. After a crash, the runner replays the
+journal and continues with the step that is due.
 """
 
 import getpass
@@ -41,29 +41,32 @@ from infra.target import banner
 __all__ = ["Asker", "Conductor", "Desired", "who"]
 
 DIGITS = 12
-"""Of a plan's digest that an approval must name at least."""
+"""Minimum number of digits of the plan's digest that an approval must give."""
 _WORLD = (CdkFailed, Malformed, ClientError, BotoCoreError)
 
 
 @dataclass(frozen=True)
 class Desired:
-    """What a person asked for."""
+    """The deployment operation that a user requested."""
 
     kind: Kind
     approve: str = ""
-    """The digest of the plan that he agrees to, or its first twelve digits."""
+    """The digest of the approved plan, or at least its first twelve digits."""
     typed_name: str = ""
-    """The environment's name, as he typed it."""
+    """The environment name that the user typed as confirmation."""
     to: int = 0
-    """The run to go back to; 0: the one that was good before what is deployed now."""
+    """The run to roll back to. 0 selects the last good run before the current deployment."""
 
 
 Asker = Callable[[Plan, str], Approved | Stopped | None]
-"""Shows a plan and its digest to a person; what he says. None: nobody is there to ask."""
+"""A function that shows a plan and its digest and returns the user's decision.
+
+It returns None if there is no user to ask.
+"""
 
 
 class Conductor:
-    """Runs of one environment, from this machine, one at a time."""
+    """Executes the deployment runs of one environment from this machine, one at a time."""
 
     def __init__(
         self,
@@ -75,7 +78,7 @@ class Conductor:
         tell: Callable[[str], None],
         ask: Asker,
     ) -> None:
-        """``steps`` makes the hands, which tell their progress to what they are given."""
+        """Set up the runner. ``steps`` creates the step executor from a progress callback."""
         self._place = environment
         self._shelf = shelf.make()
         self._cloud = cloud
@@ -90,12 +93,14 @@ class Conductor:
         self.run = Run()
 
     def conduct(self, desired: Desired) -> Run:
-        """Do what is desired, or go on with what was begun; the run, once it is over or waits.
+        """Start the requested run or resume an unfinished one.
+
+        Return it when it ends or needs approval.
 
         Raises:
-            Held: somebody else deploys this environment.
-            Malformed: a journal or an assembly cannot be read.
-            OSError: the journal cannot be written; the run stands where its journal ends.
+            Held: Another process is deploying this environment.
+            Malformed: A journal or an assembly is unreadable.
+            OSError: The journal cannot be written. The run stays at its last recorded event.
         """
         self._desired = desired
         holder = Holder(who(), os.getpid(), 0, _now_ms())
@@ -135,7 +140,10 @@ class Conductor:
         self._tell(f"run {folder.number}: {desired_words(began)}")
 
     def _takes_up(self) -> bool:
-        """Whether to go on with the newest run, which is not over; else it is closed."""
+        """Resume the latest run if it is unfinished, or close it if the request supersedes it.
+
+        Return whether the run was resumed.
+        """
         folder = self._shelf.newest()
         if folder is None or not folder.events.exists():
             return False
@@ -164,7 +172,7 @@ class Conductor:
             self._happened(Broke("a person asked for the rollback"))
         return True
 
-    # --- from event to event --------------------------------------------------------------------
+    # --- executing steps --------------------------------------------------------------------------
 
     def _go_on(self) -> None:
         while not isinstance(effect := due(self.run), Nothing):
@@ -176,7 +184,7 @@ class Conductor:
             self._happened(event)
 
     def _done(self, effect: Effect) -> AnyEvent | None:
-        """What came of ``effect``; None: it waits for a person."""
+        """Execute ``effect`` and return the resulting event, or None if it needs user approval."""
         if isinstance(effect, AskApproval):
             return self._approval()
         if self._account_lock is not None and self._account_lock.lost.is_set():
@@ -189,7 +197,7 @@ class Conductor:
             return Broke(str(error))
 
     def _remedy(self, error: CloudFailed) -> str:
-        """How a person gets a stuck rollback on; empty where nothing is stuck."""
+        """Return instructions for continuing a stuck rollback, or ``""`` if nothing is stuck."""
         if not error.given_up:
             return ""
         given_up = " ".join(f"--orphan {name}" for name in error.given_up)
@@ -199,7 +207,7 @@ class Conductor:
         )
 
     def _happened(self, event: AnyEvent) -> None:
-        """Let ``event`` happen: on disk first."""
+        """Write ``event`` to the journal, then advance the run's state."""
         before = self.run
         after, _ = step(before, event)
         self._append(event)
@@ -211,7 +219,7 @@ class Conductor:
         self.folder.append(Line(_now_ms(), os.getpid(), what))
 
     def _lock_account(self) -> None:
-        """Hold the account's lock from now on; it has no place before the bootstrap."""
+        """Acquire the account lock for the rest of the run, if the CDK's bucket exists yet."""
         good = self._steps.good
         if self._account_lock is not None or not (bucket := good.bucket):
             return
@@ -245,7 +253,7 @@ class Conductor:
 
 
 def who() -> str:
-    """Whoever runs this, for people: ``user@host``."""
+    """Return the current user as ``user@host``, for display."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):
@@ -254,7 +262,7 @@ def who() -> str:
 
 
 def desired_words(began: Began) -> str:
-    """What a run is about to do, and where."""
+    """Describe a run's operation, build and target in one line."""
     return f"{began.kind.value} build {began.build} → {began.target}"
 
 

@@ -1,8 +1,9 @@
-"""What a template costs while nothing happens, in US dollars a month (pure).
+"""Estimates the idle cost of a template, in US dollars per month. No I/O.
 
-List prices of us-east-1, on demand, Linux on x86, as the price pages of AWS had them; 730 hours a
-month. They are for seeing a NAT gateway too many before it is there, not for a bill: traffic,
-requests and storage are left out and named.
+Prices are us-east-1 on-demand list prices for Linux on x86, from the AWS pricing pages, at 730
+hours per month. The estimate is meant to reveal an expensive resource, such as an extra NAT
+gateway, before it is created. It is not a bill: traffic, requests and storage are excluded and
+listed as such.
 """
 
 import math
@@ -16,9 +17,9 @@ __all__ = ["PRICED", "parts_of", "standing_usd"]
 HOURS = 730
 VCPU_HOUR_USD = 0.04048
 GIB_HOUR_USD = 0.004445
-"""Fargate."""
+"""Fargate price per GiB of memory per hour."""
 SHARD_HOUR_USD = 0.015
-"""Kinesis, provisioned."""
+"""Price of one provisioned Kinesis shard per hour."""
 PRICED = {
     "AWS::EC2::NatGateway": 0.045 * HOURS,
     "AWS::EC2::VPCEndpoint": 0.01 * HOURS,
@@ -31,10 +32,10 @@ PRICED = {
     "AWS::SecretsManager::Secret": 0.40,
     "AWS::Route53::HostedZone": 0.50,
     "AWS::ServiceDiscovery::PrivateDnsNamespace": 0.50,
-    # Two compute units of OpenSearch are the least that a collection with a standby has.
+    # An OpenSearch collection with a standby has at least two compute units.
     "AWS::OpenSearchServerless::Collection": 2 * 0.24 * HOURS,
 }
-"""Dollars a month of one, whatever it does."""
+"""Fixed monthly price in dollars of one resource of each type."""
 GATEWAY = "AWS::EC2::NatGateway"
 SERVICE = "AWS::ECS::Service"
 STREAM = "AWS::Kinesis::Stream"
@@ -54,9 +55,9 @@ NAMES = {
     "AWS::ServiceDiscovery::PrivateDnsNamespace": "private DNS zones",
     "AWS::OpenSearchServerless::Collection": "OpenSearch collections",
 }
-"""What a person calls the parts of a bill."""
+"""The display name of each resource type in the cost breakdown."""
 ENDS_WITH_A_PAUSE = frozenset({SERVICE, GATEWAY})
-"""``main.py deploy pause`` takes these away, and nothing that holds data or a name."""
+"""Resource types that ``main.py deploy pause`` removes. None of them holds data or a name."""
 _FREE = (
     "AWS::IAM::",
     "AWS::CloudFormation::",
@@ -83,7 +84,10 @@ _FREE = (
 
 
 def standing_usd(template: dict[str, Any]) -> tuple[float, set[str]]:
-    """Dollars a month, and the kinds of resources that cost by use or that have no price here."""
+    """Return the idle cost in dollars per month, and the resource types that it excludes.
+
+    Those are the types that are billed by usage or that have no price in this module.
+    """
     total = sum(usd for _, _, usd in _priced(template))
     by_use = {
         kind
@@ -95,7 +99,7 @@ def standing_usd(template: dict[str, Any]) -> tuple[float, set[str]]:
 
 
 def parts_of(templates: Iterable[dict[str, Any]]) -> tuple[CostPart, ...]:
-    """The bill of an idle month by part, the dearest first."""
+    """Return the monthly idle cost by resource type, most expensive first."""
     counts: dict[str, float] = {}
     sums: dict[str, float] = {}
     for template in templates:
@@ -116,14 +120,17 @@ def parts_of(templates: Iterable[dict[str, Any]]) -> tuple[CostPart, ...]:
 
 
 def _has_price(kind: str, resource: dict[str, Any]) -> bool:
-    """Whether the table knows what one costs; a stream without shards costs by use."""
+    """Check whether a resource has a known fixed price.
+
+    A stream without shards is billed by usage.
+    """
     if kind == STREAM:
         return "ShardCount" in (resource.get("Properties") or {})
     return kind in PRICED or kind == SERVICE
 
 
 def _priced(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
-    """Kind, number and dollars a month of each resource that costs while it stands still."""
+    """Yield the type, count and monthly dollar cost of each resource that has an idle cost."""
     resources: dict[str, dict[str, Any]] = template.get("Resources", {})
     for resource in resources.values():
         kind = str(resource.get("Type", ""))
@@ -144,7 +151,7 @@ def _priced(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
 
 
 def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> float:
-    """Dollars a month of one task of a service."""
+    """Return the monthly dollar cost of one task of an ECS service."""
     reference = service.get("TaskDefinition")
     name = reference.get("Ref", "") if isinstance(reference, dict) else ""
     task = (resources.get(name) or {}).get("Properties") or {}
@@ -156,7 +163,7 @@ def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> 
 
 
 def _number(value: object, otherwise: float) -> float:
-    """The number in a property; a reference has none, and fewer than nothing costs nothing."""
+    """Return a property as a number of at least 0, or ``otherwise`` if it is a reference or invalid."""
     if not isinstance(value, int | float | str):
         return otherwise
     try:

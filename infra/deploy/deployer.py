@@ -1,8 +1,7 @@
-"""The engine's deployer: shows what the journals say, and starts ``main.py deploy`` for orders.
+"""Deployment support for the engine: shows the journals and runs ``main.py deploy`` on request.
 
-It deploys nothing itself. A run is a process of its own in a session of its own: it goes on
-when the panel, the console or the engine ends, and whoever looks next reads the same journal. So the
-panel and the command line cannot disagree.
+Each run is a separate process in its own session, so it continues if the panel, console or engine
+exits. The panel and the command line read the same journal and therefore always agree.
 """
 
 import asyncio
@@ -31,50 +30,50 @@ LOOK_EVERY_S = 0.5
 LOG = "panel.log"
 MAX_LOG_BYTES = 1 << 20
 LAST_BYTES = 4096
-"""Of a log, in which its last line is looked for."""
+"""How much of the end of a log is read to find its last line."""
 
 log = structlog.get_logger()
 
 
 class _Ordered(NamedTuple):
-    """A command that this deployer has started."""
+    """A deploy command that this deployer has started."""
 
     verb: DeployVerb
     process: "subprocess.Popen[bytes]"
     begins: int
-    """Where its words begin in the log of its environment."""
+    """Offset in the environment's log at which the command's output starts."""
     newest: int
-    """The newest run when it was ordered."""
+    """Number of the latest run at the time the command was started."""
 
     @property
     def works(self) -> bool:
-        """Whether it has not ended."""
+        """Whether the command is still running."""
         return self.process.poll() is None
 
 
 class LocalDeployer:
-    """Environments of this machine's user; implements ``engine.stream.deploying.Deployer``."""
+    """Implementation of ``engine.stream.deploying.Deployer`` for the local user's environments."""
 
     def __init__(self, root: Path | None = None) -> None:
         self._root = root or default_root()
         self._rows: dict[str, DeployRow] = {}
         self._stamps: dict[str, tuple[object, ...]] = {}
         self._ordered: dict[str, _Ordered] = {}
-        """The last order for each environment."""
+        """The last command started for each environment."""
 
     @property
     def rows(self) -> Mapping[str, DeployRow]:
-        """Every environment as it stands."""
+        """The current status of each environment."""
         return self._rows
 
     async def run(self) -> None:
-        """Look at the journals twice a second."""
+        """Poll the journals twice a second."""
         while True:
             await asyncio.to_thread(self.look)
             await asyncio.sleep(LOOK_EVERY_S)
 
     def look(self) -> None:
-        """Read what has changed since the last look."""
+        """Refresh the status of the environments that have changed since the last poll."""
         rows = {}
         for name in NAMES:
             shelf = Shelf(self._root, name)
@@ -93,13 +92,13 @@ class LocalDeployer:
                     shelf, banner(environment(name)), busy=bool(stamp[-1]), said=said
                 )
             except Malformed as error:
-                # Where the repository lies is known; which file of it is meant has to fit a column.
+                # Remove the repository path, so that the file name fits into a table column.
                 rows[name] = refused_row(name, str(error).replace(f"{REPOSITORY}/", ""))
         if any(rows[name] is not self._rows.get(name) for name in rows):
             self._rows = rows
 
     async def order(self, order: DeployOrder) -> str:
-        """Start what was ordered; why not, or empty."""
+        """Start the requested deploy command. Return the reason for a refusal, or ``""``."""
         if order.environment not in NAMES:
             return f"no such environment; there are {', '.join(NAMES)}"
         try:
@@ -144,7 +143,7 @@ class LocalDeployer:
 
 
 def _stamp(shelf: Shelf) -> tuple[object, ...]:
-    """What changes when there is something new to read."""
+    """Return a value that changes whenever the environment's files have new data."""
     newest = shelf.newest()
     files = [shelf.health, shelf.path / "good.json"]
     if newest is not None:
@@ -156,7 +155,7 @@ def _stamp(shelf: Shelf) -> tuple[object, ...]:
 
 
 def _said(shelf: Shelf, ordered: _Ordered) -> str:
-    """The last words of a command, while it works; its very last where it failed before any run."""
+    """Return a command's latest output line while it runs, or if it failed before starting a run."""
     code = ordered.process.poll()
     newest = shelf.newest()
     if code == 0 or (code is not None and newest is not None and newest.number > ordered.newest):

@@ -1,4 +1,4 @@
-"""Empties what is taken away: CloudFormation deletes no bucket and no cluster with anything in it."""
+"""Empties S3 buckets and ECS clusters, which CloudFormation cannot delete while they have content."""
 
 from collections.abc import Callable
 
@@ -12,10 +12,10 @@ __all__ = ["empty_buckets", "end_tunnels"]
 
 
 def end_tunnels(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None:
-    """End the tasks through which somebody looks at the engine, or has looked and forgot, and wait for it.
+    """Stop all tunnel tasks to the engine, including forgotten ones, and wait until they have stopped.
 
     Raises:
-        CloudFailed: the account refuses, or they do not end.
+        CloudFailed: AWS rejects a request, or the tasks do not stop.
     """
     ecs = cloud.client("ecs")
     try:
@@ -32,10 +32,10 @@ def end_tunnels(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None
 
 
 def empty_buckets(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None:
-    """Delete all versions of all objects; what is to be kept is left alone.
+    """Delete all object versions in the environment's buckets, unless the buckets are retained.
 
     Raises:
-        CloudFailed: the account refuses.
+        CloudFailed: AWS rejects a request.
     """
     if names.environment.removal is Removal.RETAIN:
         return

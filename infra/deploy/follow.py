@@ -1,4 +1,4 @@
-"""Tells what CloudFormation does with stacks, event by event, while somebody else drives it."""
+"""Reports CloudFormation stack events while other code drives the operation."""
 
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -11,11 +11,11 @@ from infra.deploy.stacks import StackFact, moves
 __all__ = ["Follower"]
 
 BEFORE_S = 2.0
-"""CloudFormation's clock and ours may differ by so much."""
+"""Tolerated difference between CloudFormation's clock and the local one."""
 
 
 class Follower:
-    """Follows some stacks from now on; call it as often as news is wanted."""
+    """Follows the events of some stacks from now on. Each call reports the new events."""
 
     def __init__(
         self,
@@ -25,7 +25,11 @@ class Follower:
         expected_s: Mapping[str, float],
         told: Callable[[Progress], None],
     ) -> None:
-        """Args: for each stack the planned resources (id and type) and how long it took last."""
+        """Follow ``stacks`` and pass their progress to ``told``.
+
+        For each stack, ``planned`` has the planned resources (ID and type) and ``expected_s`` has
+        the duration of its last deployment.
+        """
         self._cloud = cloud
         self._told = told
         self._since_s = time.time() - BEFORE_S
@@ -34,11 +38,11 @@ class Follower:
             for name in stacks
         ]
         self._known = {event.id for name in stacks for event in self._events(name)}
-        """What happened just before is somebody else's."""
+        """IDs of earlier events, which belong to another operation."""
         self._seen: dict[str, StackFact] = {}
 
     def __call__(self, facts: Sequence[StackFact]) -> None:
-        """Tell what is new of the stacks that ``facts`` say have moved since the last look."""
+        """Report the new events of the stacks that, according to ``facts``, changed or are in progress."""
         for stack in self._stacks:
             fact = next((fact for fact in facts if fact.name == stack.name), None)
             if fact is not None and fact == self._seen.get(stack.name) and not moves(fact):
@@ -53,12 +57,12 @@ class Follower:
         try:
             return self._cloud.events(name, self._since_s)
         except CloudFailed:
-            # The next look shows them; what decides is not decided here.
+            # The next poll picks them up. These events are only for display.
             return []
 
     @property
     def first_failure(self) -> str:
-        """The resource that failed first, and why; empty while none did."""
+        """The first resource that failed and the reason, or ``""`` if none has failed."""
         for stack in self._stacks:
             for logical, reason in stack.failed.items():
                 return f"{stack.name}.{logical}: {reason or 'no reason was given'}"

@@ -1,4 +1,4 @@
-"""The last good assembly: kept on this machine and in the account, so that any machine can go back."""
+"""Stores the last known good assembly locally and in S3, so that any machine can roll back."""
 
 import os
 from collections.abc import Callable
@@ -29,7 +29,7 @@ TOOLKIT = "CDKToolkit"
 
 
 class Good:
-    """What is good in one environment."""
+    """The last known good deployment of one environment."""
 
     def __init__(self, cloud: Cloud, shelf: Shelf) -> None:
         self._cloud = cloud
@@ -37,12 +37,12 @@ class Good:
 
     @property
     def bucket(self) -> str:
-        """The CDK's bucket in the account; empty before the bootstrap."""
+        """The name of the CDK's bucket, or ``""`` if the account is not bootstrapped."""
         return self._cloud.outputs([TOOLKIT]).get("BucketName", "")
 
     @property
     def prefix(self) -> str:
-        """Where in the bucket everything of this environment lies."""
+        """The key prefix of this environment's objects in the bucket."""
         return f"incident-commander/{self._shelf.environment}"
 
     @property
@@ -50,11 +50,11 @@ class Good:
         return self._cloud.client("s3")
 
     def find(self, target: str, tell: Callable[[str], None]) -> int:
-        """The run to go back to, brought here from the account where this machine has it not.
+        """Return the number of the run to roll back to, downloading it from S3 if it is not local.
 
         Raises:
-            Malformed: what the account or this machine keeps cannot be used.
-            ClientError: the account cannot be asked.
+            Malformed: The record in S3 or on this machine is invalid.
+            ClientError: AWS cannot be queried.
         """
         local = self._shelf.good()
         bucket = self.bucket
@@ -71,29 +71,29 @@ class Good:
         return folder.number
 
     def keep(self, run: Run, folder: RunFolder, now_ms: int) -> None:
-        """Remember that ``run`` is good, in the account first.
+        """Record ``run`` as the last known good one, first in S3 and then locally.
 
         Raises:
-            ClientError: the account does not take it.
-            OSError: this machine does not.
+            ClientError: The upload failed.
+            OSError: The local write failed.
         """
         record = GoodRecord(run.number, run.assembly, run.build, now_ms)
         if bucket := self.bucket:
             send_good(self._s3, bucket, self.prefix, folder.assembly, record)
         self._shelf.keep(run)
-        # What it took is what the next run is compared with.
+        # This run's measured latencies become the baseline for the next run.
         if (report := read_report(self._shelf)) is not None and report.build == run.build:
             write_whole(self._shelf.baseline, msgspec.json.encode(report.measured_ms))
 
     def forget(self) -> None:
-        """Nothing is good any more: everything was destroyed."""
+        """Delete the known good record after the environment has been destroyed."""
         if bucket := self.bucket:
             self._s3.delete_object(Bucket=bucket, Key=f"{self.prefix}/good.json")
         self._shelf.forget()
 
 
 def _adopt(folder: RunFolder, record: GoodRecord, environment: str, target: str) -> None:
-    """Write the journal of a run that another machine made, as far as it matters here."""
+    """Write a minimal local journal for a run that was made on another machine."""
     began = Began(
         number=folder.number,
         kind=Kind.APPLY,

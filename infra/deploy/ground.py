@@ -1,4 +1,4 @@
-"""Where a deployment happens: the emulator is started for ``local``, an account is confirmed else."""
+"""Sets up a deployment's target: starts the emulator for ``local``, or verifies the AWS account."""
 
 import argparse
 import os
@@ -36,18 +36,18 @@ __all__ = ["Ground", "Standing", "end_emulator", "look_at", "open_ground", "reac
 
 
 class Ground(NamedTuple):
-    """Everything that a run needs."""
+    """The AWS client and the runner that a deployment run needs."""
 
     cloud: Cloud
     conductor: Conductor
 
 
 class Standing(NamedTuple):
-    """What is deployed somewhere, and how it is reached."""
+    """The current deployment of an environment and the AWS client for it."""
 
     cloud: Cloud
     folder: RunFolder
-    """Of the run that is good now."""
+    """The directory of the last known good run."""
 
 
 def open_ground(
@@ -57,12 +57,12 @@ def open_ground(
     tell: Callable[[str], None],
     ask: Asker,
 ) -> Ground:
-    """Make ready for a run, once it is certain where it goes.
+    """Verify the target and create everything that a deployment run needs.
 
     Raises:
-        WrongTarget: the tools would go somewhere else than ``place`` lies.
-        LocalAwsFailed: the emulator does not start.
-        Malformed: an option names something that is not there.
+        WrongTarget: The credentials or endpoint do not match the environment ``place``.
+        LocalAwsFailed: The emulator did not start.
+        Malformed: An option refers to something that does not exist.
     """
     shelf.make()
     variables = _variables(place, shelf, tell)
@@ -72,7 +72,7 @@ def open_ground(
     rehearsal = ["--unhealthy"] if args.rehearse_bad_update else []
 
     def application(name: str, build: str) -> list[str]:
-        # Whoever starts the emulator commands what runs there.
+        # The user who starts the emulator becomes the operator of the swarm in it.
         commands = ["--operator", *own_entry(place, Engines())] if place.emulated else []
         return _application(name, build, [*rehearsal, *commands])
 
@@ -92,7 +92,8 @@ def open_ground(
     )
     source = source_of(REPOSITORY)
     if args.assembly is not None:
-        # Made elsewhere, perhaps of other sources: what it says of itself is what must answer.
+        # An external assembly may come from other sources, so health checks must expect its own
+        # build ID.
         source = source._replace(build=build_of(args.assembly) or source.build)
     if args.rehearse_bad_update:
         source = source._replace(build=f"{source.build}-rehearsal")
@@ -111,11 +112,11 @@ def open_ground(
 
 
 def reach(place: Environment, shelf: Shelf) -> Cloud:
-    """The account of ``place``, or the emulator where it runs; starts nothing.
+    """Return a client for the account of ``place``, or for the emulator if that is already running.
 
     Raises:
-        Malformed: the emulator does not run.
-        WrongTarget: the tools would go somewhere else.
+        Malformed: The emulator is not running.
+        WrongTarget: The credentials or endpoint do not match the environment.
     """
     if place.emulated and find_local_aws(shelf.emulator) is None:
         raise Malformed("the emulator does not run: main.py deploy apply local starts it")
@@ -125,11 +126,11 @@ def reach(place: Environment, shelf: Shelf) -> Cloud:
 
 
 def what_stands(place: Environment, shelf: Shelf) -> Standing:
-    """What is deployed in ``place``; changes nothing and starts nothing.
+    """Return the current deployment of ``place``, without changing or starting anything in it.
 
     Raises:
-        Malformed: nothing is deployed there.
-        WrongTarget: the tools would go somewhere else.
+        Malformed: Nothing is deployed there.
+        WrongTarget: The credentials or endpoint do not match the environment.
     """
     cloud = reach(place, shelf)
     number = Good(cloud, shelf.make()).find(banner(place), lambda _: None)
@@ -139,12 +140,12 @@ def what_stands(place: Environment, shelf: Shelf) -> Standing:
 
 
 def look_at(place: Environment, shelf: Shelf, told: Callable[[Finding], None]) -> HealthReport:
-    """Ask the health of what is deployed in ``place``, and whether it has drifted.
+    """Run the health checks and drift detection on the current deployment of ``place``.
 
     Raises:
-        Malformed: nothing is deployed there.
-        WrongTarget: the tools would go somewhere else.
-        CloudFailed: the account cannot be asked.
+        Malformed: Nothing is deployed there.
+        WrongTarget: The credentials or endpoint do not match the environment.
+        CloudFailed: AWS cannot be queried.
     """
     cloud, folder = what_stands(place, shelf)
     stacks = stacks_of(folder.assembly)
@@ -154,7 +155,7 @@ def look_at(place: Environment, shelf: Shelf, told: Callable[[Finding], None]) -
     except CloudFailed:
         return report
     if any(finding.verdict is Verdict.PAUSED for finding in report.findings):
-        # That they want no task is what the pause did, and nobody's accident.
+        # A pause sets the services' desired task count to 0 on purpose, so that is not drift.
         services = [one for it in stacks for one in workloads_of(it.name, template_of(it))]
         drifted = [name for name in drifted if name not in {one.resource for one in services}]
     report = replace(report, drifted=tuple(drifted))
@@ -163,15 +164,15 @@ def look_at(place: Environment, shelf: Shelf, told: Callable[[Finding], None]) -
 
 
 def end_emulator(shelf: Shelf) -> None:
-    """End the emulator of ``local``, with all that runs in it."""
+    """Stop the emulator of the ``local`` environment and everything that runs in it."""
     end_local_aws(shelf.emulator)
 
 
 def _confirm(place: Environment, cloud: Cloud) -> None:
-    """Make certain that ``cloud`` is the account of ``place``.
+    """Verify that ``cloud`` is connected to the account of ``place``.
 
     Raises:
-        WrongTarget: it is another, or there are no credentials that count; says what to do.
+        WrongTarget: The account differs or the credentials are invalid. The message gives the fix.
     """
     try:
         confirm_target(place, cloud.session)
@@ -183,7 +184,10 @@ def _confirm(place: Environment, cloud: Cloud) -> None:
 
 
 def _variables(place: Environment, shelf: Shelf, tell: Callable[[str], None]) -> dict[str, str]:
-    """What names the target, for boto3 and the CDK alike; the emulator is started for it."""
+    """Set and return the environment variables that select the target for boto3 and the CDK.
+
+    For an emulated environment, this starts the emulator if necessary.
+    """
     if not place.emulated:
         os.environ.setdefault("AWS_REGION", place.region)
         os.environ.setdefault("AWS_DEFAULT_REGION", place.region)
@@ -193,7 +197,7 @@ def _variables(place: Environment, shelf: Shelf, tell: Callable[[str], None]) ->
         tell(f"starting the emulator in {shelf.emulator}")
         running = start_local_aws(shelf.emulator)
     variables = running.environment()
-    # boto3 reads them when a client is made; no endpoint stands in our code.
+    # boto3 reads these when it creates a client, so no endpoint is hard-coded.
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         del os.environ[name]
     os.environ.update(variables)

@@ -1,7 +1,7 @@
-"""What a person should see before he says yes to a plan (pure).
+"""Finds the hazards that a user should review before approving a plan. No I/O.
 
-Replacement is judged from ``Replacement`` and from ``PolicyAction``: a conditional replacement is a
-warning, because CloudFormation itself does not know (aws-cdk issue 30546).
+Replacements are detected from ``Replacement`` and ``PolicyAction``. A conditional replacement is
+only a warning, because CloudFormation itself cannot predict it (aws-cdk issue 30546).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -29,16 +29,16 @@ HOLDS_DATA = (
     "AWS::SecretsManager::Secret",
     "AWS::Cognito::UserPool",
 )
-"""Kinds by their name, or all kinds of a service whose name ends in colons."""
+"""Resource types that hold data. An entry that ends in ``::`` matches all types of that service."""
 MAX_PERMISSIONS = 40
-"""Shown for one stack; the rest is counted."""
+"""Maximum number of new permissions listed per stack. The rest are only counted."""
 ORDER = {level: place for place, level in enumerate(Level)}
 
 Template = dict[str, Any]
 
 
 def settings_in_vain(owner: Owner) -> tuple[Hazard, ...]:
-    """A note on what the owner asks for and will not get."""
+    """Return a note for each of the owner's settings that has no effect."""
     why = "bedrock_agents has no effect, and no agents are made: take it out of accounts.toml"
     return (Hazard(Level.NOTE, "setting", "", "", why),) if owner.bedrock_agents else ()
 
@@ -49,13 +49,13 @@ def hazards_of(
     statuses: Mapping[str, str],
     cost: Cost,
 ) -> tuple[Hazard, ...]:
-    """All hazards, the worst first.
+    """Return all hazards of a plan, most severe first.
 
     Args:
-        stacks: what would be changed.
-        templates: for each stack, what is deployed now (empty where nothing is) and what would be.
-        statuses: each stack's status now.
-        cost: what the standing resources cost.
+        stacks: The planned changes for each stack.
+        templates: For each stack, the deployed template (empty if there is none) and the new one.
+        statuses: The current status of each stack.
+        cost: The idle cost of the resources.
     """
     found: list[Hazard] = []
     for stack in stacks:
@@ -74,7 +74,7 @@ def hazards_of(
 
 
 def cost_of(templates: Mapping[str, tuple[Template, Template]], budget_usd: float) -> Cost:
-    """What all stacks cost standing still, before and after."""
+    """Return the idle cost of all stacks before and after the deployment."""
     before = sum(standing_usd(old)[0] for old, _ in templates.values())
     after = sum(standing_usd(new)[0] for _, new in templates.values())
     by_use = set().union(*(standing_usd(new)[1] for _, new in templates.values()))
@@ -117,7 +117,8 @@ def _of_change(stack: str, change: Change) -> Iterator[Hazard]:
 def _of_permissions(stack: StackPlan, old: Template, new: Template) -> list[Hazard]:
     gained = broadened(old, new)
     if stack.new or not old:
-        # All of a new stack's permissions are new: one line says how many, the template which.
+        # All permissions of a new stack are new, so report only a count. The template has the
+        # details.
         if not gained:
             return []
         wide = sum(" on * " in f"{words} " for _, words in gained)

@@ -1,8 +1,8 @@
-"""What a run leaves on disk: a folder with its journal, plan, assembly and logs.
+"""On-disk records of deployment runs: a directory per run with its journal, plan, assembly and logs.
 
-``events.jsonl`` is the truth: one JSON object a line, each of the machine's events synced before
-anything is done because of it. ``progress`` lines lie between them for people and are not synced. A
-line that was cut by a crash is dropped when the run is taken up again; nothing was done because of it.
+``events.jsonl`` is the source of truth, with one JSON object per line. Each state machine event is
+synced to disk before it is acted on. The ``progress`` lines in between are only for display and are
+not synced. A line truncated by a crash was never acted on, and is dropped when the run resumes.
 """
 
 import os
@@ -22,14 +22,14 @@ from infra.deploy.run import AnyEvent, Run
 __all__ = ["Line", "Progress", "RunFolder", "Shelf", "default_root"]
 
 MAX_JOURNAL_BYTES = 8 << 20
-"""A deployment of two hundred resources writes some hundred kilobytes."""
+"""Maximum size of a journal. A deployment of 200 resources writes a few hundred kilobytes."""
 KEPT_RUNS = 200
 KEPT_GOOD = 3
-"""Good assemblies that can be gone back to from this machine."""
+"""Number of known good assemblies kept on this machine as rollback targets."""
 
 
 class Progress(msgspec.Struct, frozen=True, tag_field="event", tag="progress"):
-    """Something to tell people; decides nothing."""
+    """A progress update for display. It does not affect the run's state."""
 
     stack: str
     resource: str
@@ -54,39 +54,39 @@ _lines = msgspec.json.Decoder(Line)
 
 
 def default_root() -> Path:
-    """Where runs are kept when no folder is named."""
+    """Return the default directory for deployment records."""
     return platformdirs.user_state_path("incident-commander") / "deploys"
 
 
 @dataclass(frozen=True)
 class RunFolder:
-    """The files of one run."""
+    """The directory of one deployment run."""
 
     path: Path
 
     @property
     def events(self) -> Path:
-        """The journal."""
+        """Path of the journal."""
         return self.path / "events.jsonl"
 
     @property
     def assembly(self) -> Path:
-        """What was synthesised once."""
+        """Path of the synthesised cloud assembly."""
         return self.path / "assembly"
 
     @property
     def plan(self) -> Path:
-        """What an approval is about (JSON)."""
+        """Path of the plan to approve (JSON)."""
         return self.path / "plan.json"
 
     @property
     def health(self) -> Path:
-        """The last health suite of this run (JSON)."""
+        """Path of this run's latest health report (JSON)."""
         return self.path / "health.json"
 
     @property
     def log(self) -> Path:
-        """What the CDK wrote."""
+        """Path of the CDK's output log."""
         return self.path / "cdk.log"
 
     @property
@@ -95,10 +95,12 @@ class RunFolder:
         return int(self.path.name)
 
     def append(self, line: Line) -> None:
-        """Write one line; what decides something is on disk when this returns.
+        """Append a line to the journal.
+
+        State machine events are synced to disk before this returns.
 
         Raises:
-            OSError: it could not be written; the journal ends where it did.
+            OSError: The write failed. The journal is left unchanged.
         """
         data = msgspec.json.encode(line) + b"\n"
         descriptor = os.open(self.events, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -111,17 +113,17 @@ class RunFolder:
                 if not isinstance(line.what, Progress):
                     os.fsync(descriptor)
             except OSError:
-                # Half a line must not stand in the way of the next one.
+                # Remove the partial line, so that it does not corrupt the next one.
                 os.ftruncate(descriptor, end)
                 raise
         finally:
             os.close(descriptor)
 
     def lines(self) -> list[Line]:
-        """All lines; a last one without its end is left out.
+        """Return all lines of the journal, ignoring an incomplete last line.
 
         Raises:
-            Malformed: a line is none; names file and line.
+            Malformed: A line is invalid. The message names the file and line.
         """
         try:
             with self.events.open("rb") as file:
@@ -140,16 +142,16 @@ class RunFolder:
         return found
 
     def mend(self) -> None:
-        """Take away what a crash left of a last line."""
+        """Truncate an incomplete last line left by a crash."""
         with self.events.open("r+b") as file:
             data = file.read(MAX_JOURNAL_BYTES + 1)
             file.truncate(data.rfind(b"\n") + 1)
 
     def run(self) -> Run:
-        """Where the run stands.
+        """Replay the journal and return the run's current state.
 
         Raises:
-            Malformed: its journal cannot be read, or does not hold one run.
+            Malformed: The journal is unreadable, or is not a valid event sequence for one run.
         """
         events = [line.what for line in self.lines() if not isinstance(line.what, Progress)]
         try:
@@ -159,54 +161,54 @@ class RunFolder:
 
 
 class _Good(msgspec.Struct, frozen=True):
-    """The runs that were good, the last one first."""
+    """The numbers of the known good runs, newest first."""
 
     numbers: tuple[int, ...]
 
 
 @dataclass(frozen=True)
 class Shelf:
-    """All runs of one environment on this machine."""
+    """The local records of all deployment runs of one environment."""
 
     root: Path
     environment: str
 
     @property
     def path(self) -> Path:
-        """Its folder."""
+        """The environment's directory."""
         return self.root / self.environment
 
     @property
     def emulator(self) -> Path:
-        """Where the emulator of ``local`` lives."""
+        """The directory of the ``local`` environment's emulator."""
         return self.path / "emulator"
 
     @property
     def lock(self) -> Path:
-        """Held by whoever deploys from this machine."""
+        """Path of the lock file that a deployment from this machine holds."""
         return self.path / "lock"
 
     @property
     def health(self) -> Path:
-        """The newest health suite, of a run or asked by hand (JSON)."""
+        """Path of the latest health report, from a run or a manual check (JSON)."""
         return self.path / "health.json"
 
     @property
     def baseline(self) -> Path:
-        """What the health checks of the last good run took (JSON)."""
+        """Path of the health check latencies of the last good run (JSON)."""
         return self.path / "baseline.json"
 
     def make(self) -> "Shelf":
-        """Create the folder."""
+        """Create the environment's directory and return ``self``."""
         (self.path / "runs").mkdir(mode=0o700, parents=True, exist_ok=True)
         return self
 
     def folder(self, number: int) -> RunFolder:
-        """The folder of run ``number``."""
+        """Return the directory of run ``number``."""
         return RunFolder(self.path / "runs" / str(number))
 
     def numbers(self) -> list[int]:
-        """The runs that are kept, oldest first."""
+        """Return the numbers of the stored runs, oldest first."""
         try:
             names = [entry.name for entry in (self.path / "runs").iterdir()]
         except OSError:
@@ -214,12 +216,12 @@ class Shelf:
         return sorted(int(name) for name in names if name.isdigit())
 
     def newest(self) -> RunFolder | None:
-        """The last run; None when there is none."""
+        """Return the directory of the latest run, or None if there is none."""
         numbers = self.numbers()
         return self.folder(numbers[-1]) if numbers else None
 
     def runs(self) -> Iterator[tuple[RunFolder, Run]]:
-        """All runs whose journal can be read, newest first."""
+        """Yield the directory and state of each run with a readable journal, newest first."""
         for number in reversed(self.numbers()):
             folder = self.folder(number)
             try:
@@ -228,14 +230,14 @@ class Shelf:
                 continue
 
     def new(self, at_least: int = 1) -> RunFolder:
-        """A folder for the next run."""
+        """Create and return the directory for the next run."""
         numbers = self.numbers()
         folder = self.folder(max([at_least, *(number + 1 for number in numbers[-1:])]))
         folder.path.mkdir(mode=0o700)
         return folder
 
     def durations_s(self, before: int) -> dict[str, float]:
-        """How long each stack took in the last run before run ``before`` that changed any."""
+        """Return each stack's duration in the last run before ``before`` that changed any stack."""
         for number in reversed(self.numbers()):
             if number >= before:
                 continue
@@ -254,10 +256,10 @@ class Shelf:
     # --- the last good assembly -----------------------------------------------------------------
 
     def goods(self) -> list[int]:
-        """The runs that were good and whose assemblies are still here, the last one first.
+        """Return the known good runs whose assemblies are still stored, newest first.
 
         Raises:
-            Malformed: the file that says so cannot be read.
+            Malformed: The list of known good runs is unreadable.
         """
         file = self.path / "good.json"
         try:
@@ -269,18 +271,18 @@ class Shelf:
         return [number for number in numbers if self.folder(number).assembly.is_dir()]
 
     def good(self) -> int:
-        """The run that is good now; 0 when nothing was ever good here."""
+        """Return the number of the last known good run, or 0 if there is none."""
         return next(iter(self.goods()), 0)
 
     def before(self, good: int, wanted: int) -> int:
-        """The run to go back to by hand.
+        """Return the target run for a manual rollback.
 
         Args:
-            good: the run that was good last.
-            wanted: the run that a person named; 0: none.
+            good: The last known good run.
+            wanted: The run that the user requested, or 0 for none.
 
         Raises:
-            Malformed: the assembly of the named run is not kept.
+            Malformed: The requested run's assembly is not stored.
         """
         goods = self.goods()
         if wanted:
@@ -293,20 +295,23 @@ class Shelf:
         return next((number for number in goods if number != good), good) if went_well else good
 
     def keep(self, run: Run) -> None:
-        """Remember that ``run`` is good, and forget the assemblies that nobody goes back to."""
+        """Record ``run`` as known good, and delete assemblies that are no longer rollback targets."""
         goods = [run.number, *(number for number in self.goods() if number != run.number)]
         goods = goods[:KEPT_GOOD]
         write_whole(self.path / "good.json", msgspec.json.encode(_Good(tuple(goods))))
         self.prune(set(goods))
 
     def forget(self) -> None:
-        """Nothing is good here any more: it was destroyed."""
+        """Delete the known good list and the health data after the environment has been destroyed."""
         (self.path / "good.json").unlink(missing_ok=True)
         self.baseline.unlink(missing_ok=True)
         self.health.unlink(missing_ok=True)
 
     def prune(self, wanted: set[int]) -> None:
-        """Remove old runs, and the assemblies of all runs that are over but those ``wanted``."""
+        """Delete old runs, and the assemblies of all but the latest run.
+
+        Keep the runs in ``wanted``.
+        """
         numbers = self.numbers()
         for number in numbers[:-KEPT_RUNS]:
             if number not in wanted:
@@ -317,5 +322,5 @@ class Shelf:
 
 
 def write_whole(path: Path, data: bytes) -> None:
-    """Replace a file by ``data``, which is on the disk when this returns."""
+    """Replace a file's content with ``data`` and sync it to disk before returning."""
     replace_file(path, data, durable=True)

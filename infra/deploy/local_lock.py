@@ -1,4 +1,7 @@
-"""One deployment at a time on this machine: a ``flock``, which the kernel lets go of for the dead."""
+"""A ``flock`` that allows one deployment at a time on this machine.
+
+It is freed if its holder dies.
+"""
 
 import fcntl
 import os
@@ -12,27 +15,27 @@ __all__ = ["Held", "Holder", "holder_of", "in_words", "local_lock", "read_holder
 
 
 class Holder(msgspec.Struct, frozen=True):
-    """Who holds a lock."""
+    """The process that holds a deployment lock."""
 
     who: str
-    """``user@host``, for people."""
+    """``user@host``, for display."""
     pid: int
     run: int
     since_ms: int
     beat: int = 0
-    """Counts its renewals, so that no two of them have the same ETag."""
+    """Renewal counter, which gives each renewal a different ETag."""
 
 
 class Held(Exception):
-    """Somebody else deploys this environment; the message says who and since when."""
+    """Another process is deploying this environment. The message identifies it."""
 
 
 @contextmanager
 def local_lock(path: Path, holder: Holder) -> Generator[None]:
-    """Hold the lock of this machine for as long as the block lasts.
+    """Hold this machine's deployment lock inside the context.
 
     Raises:
-        Held: another process of this machine has it.
+        Held: Another process on this machine holds the lock.
     """
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -50,7 +53,7 @@ def local_lock(path: Path, holder: Holder) -> Generator[None]:
 
 
 def holder_of(path: Path) -> Holder | None:
-    """Who holds the lock of this machine now; None when nobody does."""
+    """Return the current holder of this machine's lock, or None if the lock is free."""
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC)
     except OSError:
@@ -74,7 +77,7 @@ def _told(path: Path) -> str:
 
 
 def read_holder(data: bytes) -> Holder | None:
-    """Who wrote ``data`` into a lock; None when it says nothing."""
+    """Parse a lock's content, or return None if it is empty or invalid."""
     try:
         return msgspec.json.decode(data, type=Holder)
     except msgspec.DecodeError:
@@ -82,5 +85,5 @@ def read_holder(data: bytes) -> Holder | None:
 
 
 def in_words(holder: Holder) -> str:
-    """Who, which process and which run."""
+    """Describe a lock holder by user, process ID and run number."""
     return f"{holder.who}, pid {holder.pid}, run {holder.run}"

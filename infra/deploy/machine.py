@@ -1,11 +1,10 @@
-"""One run of a deployment as a state machine (pure): a run is the fold of its journal.
+"""The state machine of a deployment run, whose state is the replay of its journal. No I/O.
 
-``step(run, event)`` says what the run is after an event and what has to be done next. What is to be
-done follows from the state alone, so a process that takes a run up after a crash folds the journal
-and goes on where it ends; whatever it is told to do may have happened already, and must be safe to
-do again.
+``step(run, event)`` returns the state after an event and the next action. The action depends only
+on the state, so a process can resume a crashed run by replaying the journal. The action may already
+have been executed before the crash, so every action must be idempotent.
 
-The way of an ``apply``::
+The phases of an ``apply``::
 
     pre-flight → synthesis → plan → approval → apply → health → bake → done
                                                  └────────┴───────┴──→ rollback → recheck → rolled back
@@ -55,34 +54,37 @@ __all__ = [
 ]
 
 MAX_ROLLBACKS = 2
-"""A rollback that fails is tried once more, after stuck stacks were helped; then a person is asked."""
+"""Maximum rollback attempts.
+
+A failed rollback is retried once after stuck stacks are recovered. Then the run fails and needs an operator.
+"""
 
 
 class OutOfTurn(ValueError):
-    """An event that cannot follow: a bug of ours, or a journal that was edited."""
+    """An event is invalid in the run's current phase, because of a bug or an edited journal."""
 
 
-# --- what has to be done ---------------------------------------------------------------------------
+# --- actions --------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)
 class RunPreflight:
-    """Look whether it can be begun at all."""
+    """Action: run the pre-flight checks."""
 
 
 @dataclass(frozen=True)
 class Synthesise:
-    """Make the assembly and keep it."""
+    """Action: synthesise and store the cloud assembly."""
 
 
 @dataclass(frozen=True)
 class MakePlan:
-    """Prepare the change sets and read them."""
+    """Action: create the change sets and build the plan from them."""
 
 
 @dataclass(frozen=True)
 class AskApproval:
-    """A person has to agree; nothing is done until then."""
+    """Action: wait for a user to approve the plan."""
 
     plan: str
     needs_name: bool
@@ -90,7 +92,7 @@ class AskApproval:
 
 @dataclass(frozen=True)
 class ApplyStacks:
-    """Carry out exactly the plan."""
+    """Action: execute exactly the planned change sets."""
 
     plan: str
     stacks: tuple[str, ...]
@@ -98,33 +100,33 @@ class ApplyStacks:
 
 @dataclass(frozen=True)
 class CheckHealth:
-    """Ask everything that was deployed whether it works."""
+    """Action: run the health checks on the deployment."""
 
 
 @dataclass(frozen=True)
 class WatchAlarms:
-    """Watch for so many seconds."""
+    """Action: watch the environment's alarms for ``seconds``."""
 
     seconds: int
 
 
 @dataclass(frozen=True)
 class ReturnToGood:
-    """Deploy the assembly of the run that was good."""
+    """Action: deploy the assembly of the known good run."""
 
     good: int
     again: bool
-    """Whether it has failed once: stuck stacks are helped first."""
+    """Whether this is a retry, in which case stuck stacks are recovered first."""
 
 
 @dataclass(frozen=True)
 class DestroyStacks:
-    """Take everything away."""
+    """Action: delete all stacks."""
 
 
 @dataclass(frozen=True)
 class Nothing:
-    """The run is over."""
+    """No action, because the run has ended."""
 
 
 Effect = (
@@ -142,7 +144,7 @@ Effect = (
 
 
 def due(run: Run) -> Effect:
-    """What has to be done next; follows from the state alone."""
+    """Return the next action, which depends only on the run's state."""
     match run.phase:
         case Phase.PREFLIGHT:
             return RunPreflight()
@@ -169,7 +171,7 @@ def due(run: Run) -> Effect:
 
 
 def begin(event: Began) -> Run:
-    """The run that begins with ``event``."""
+    """Return the initial state of the run that ``event`` starts."""
     return Run(
         number=event.number,
         kind=event.kind,
@@ -184,20 +186,20 @@ def begin(event: Began) -> Run:
 
 
 def step(run: Run, event: AnyEvent) -> tuple[Run, Effect]:
-    """What the run is after ``event``, and what has to be done then.
+    """Return the run's state after ``event``, and the next action.
 
     Raises:
-        OutOfTurn: the event cannot follow where the run stands.
+        OutOfTurn: The event is invalid in the run's current phase.
     """
     after = _after(run, event)
     return after, due(after)
 
 
 def fold(events: list[AnyEvent]) -> Run:
-    """The run whose journal holds ``events``.
+    """Replay a journal's ``events`` and return the resulting state.
 
     Raises:
-        OutOfTurn: they are no journal of one run.
+        OutOfTurn: The events are not a valid sequence for one run.
     """
     if not events or not isinstance(events[0], Began):
         raise OutOfTurn("a journal begins with `began`")
@@ -285,7 +287,7 @@ def _planned(run: Run, plan: Planned) -> Run:
     run = _with(run, plan=plan.plan, changes=plan.changes, stacks=plan.stacks, dangers=plan.dangers)
     if run.kind is Kind.PLAN or (run.needs_approval and plan.changes):
         return _with(run, phase=Phase.APPROVAL)
-    # With nothing to change there is nothing to agree to; health is asked all the same.
+    # A plan without changes needs no approval. The health checks still run.
     return _with(run, phase=Phase.APPLY, approved_by="" if plan.changes else "nothing changes")
 
 
@@ -294,7 +296,7 @@ def _approved(run: Run, event: Approved) -> Run:
         raise OutOfTurn(f"the approval names plan {event.plan[:12]}, this is {run.plan[:12]}")
     if run.needs_name and event.typed_name != run.environment:
         raise OutOfTurn(f"{run.environment} is approved by typing its name")
-    # Whoever approves a plan wants it carried out.
+    # Approval turns a ``plan`` run into an ``apply`` run.
     return _with(run, phase=Phase.APPLY, kind=Kind.APPLY, approved_by=event.by)
 
 
@@ -326,7 +328,7 @@ def _rechecked(run: Run, findings: tuple[Finding, ...]) -> Run:
 
 
 def _back(run: Run, reason: str) -> Run:
-    """On the way back, or failed where nothing was ever good."""
+    """Enter the rollback phase, or fail if there is no known good run."""
     if run.good:
         return _with(run, phase=Phase.ROLLBACK, reason=reason, rollbacks=run.rollbacks + 1)
     return _with(
@@ -347,7 +349,7 @@ def _stopped(run: Run, reason: str) -> Run:
 
 
 def _broken(run: Run, event: Broke) -> Run:
-    """What becomes of a run whose step could not be done."""
+    """Return the run's state after a step has failed."""
     match run.phase:
         case phase if phase in UNTOUCHED:
             return _with(run, phase=Phase.REFUSED, reason=event.reason, remedy=event.remedy)

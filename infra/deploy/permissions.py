@@ -1,9 +1,9 @@
-"""Which permissions a template gives, and which of them another did not give (pure).
+"""Lists the permissions that a template grants, and those that are new in it. No I/O.
 
-A permission is one Allow for one action on one resource to one principal under one condition. What
-is new is a broadening; so is a Deny that is gone. References between resources stand as they are in
-the template: whether two of them mean the same is CloudFormation's to know, so a reference that
-changed counts as new, which errs on the side of showing too much.
+A permission is one Allow of one action on one resource, for one principal under one condition. A
+new permission or a removed Deny broadens access. Resource references are compared as written,
+because only CloudFormation can resolve them. A changed reference therefore counts as new, which
+errs on the side of showing too much.
 """
 
 import json
@@ -13,12 +13,12 @@ from typing import Any
 __all__ = ["broadened", "permissions"]
 
 _DOCUMENTS = ("PolicyDocument", "AssumeRolePolicyDocument", "KeyPolicy", "ResourcePolicy")
-"""Properties that hold a policy."""
+"""Resource properties that contain a policy document."""
 _MANAGED = "ManagedPolicyArns"
 
 
 def permissions(template: dict[str, Any]) -> set[tuple[str, str]]:
-    """Each permission in words, with the logical id of the resource that gives it."""
+    """Return each permission as the granting resource's logical ID and a description."""
     found = set()
     for logical, resource in template.get("Resources", {}).items():
         properties = resource.get("Properties")
@@ -28,13 +28,13 @@ def permissions(template: dict[str, Any]) -> set[tuple[str, str]]:
 
 
 def broadened(old: dict[str, Any], new: dict[str, Any]) -> list[tuple[str, str]]:
-    """What ``new`` allows and ``old`` did not: logical id and words, sorted."""
+    """Return what ``new`` allows and ``old`` did not, as sorted (logical ID, description) pairs."""
     before, after = permissions(old), permissions(new)
     gained = {entry for entry in after - before if not entry[1].startswith("deny ")}
     freed = {
         (logical, f"no longer denies {words.removeprefix('deny ')}")
         for logical, words in before - after
-        # A resource that is gone altogether takes what it allowed with it.
+        # A removed resource loses its Allows too, so its removed Denies do not broaden access.
         if words.startswith("deny ") and logical in new.get("Resources", {})
     }
     return sorted(gained | freed)

@@ -1,8 +1,8 @@
-"""What a deployment would change, as values with one digest (pure).
+"""The data types of a deployment plan, and its digest. No I/O.
 
-The digest is over what a person reads, not over what CloudFormation calls it: the same assembly
-against the same stacks gives the same digest on another machine and on another day, which is what
-lets a workflow approve in one job and apply in the next.
+The digest covers the content that a user reviews, not CloudFormation's identifiers. The same
+assembly and stacks therefore give the same digest on any machine at any time. This lets a CI
+workflow approve in one job and apply in the next.
 """
 
 from enum import StrEnum
@@ -26,7 +26,7 @@ __all__ = [
 
 
 class Level(StrEnum):
-    """How bad a hazard is."""
+    """The severity of a hazard."""
 
     DANGER = "danger"
     """Data may be lost."""
@@ -35,33 +35,33 @@ class Level(StrEnum):
 
 
 class Hazard(msgspec.Struct, frozen=True):
-    """One thing that a person should see before he says yes."""
+    """A risk that a user should review before approving a plan."""
 
     level: Level
     kind: str
-    """replacement, deletion, permission, cost, protection, stuck, setting."""
+    """One of: replacement, deletion, permission, cost, protection, stuck, setting."""
     stack: str
     resource: str
     why: str
 
 
 class Change(msgspec.Struct, frozen=True):
-    """One resource that would be changed."""
+    """A planned change to one resource."""
 
     logical: str
     type: str
     action: str
     """Add, Modify, Remove, Import or Dynamic."""
     replacement: str = ""
-    """True, False or Conditional for a Modify."""
+    """For a Modify, whether the resource is replaced: True, False or Conditional."""
     policy: str = ""
-    """What becomes of the old one: Delete, Retain, Snapshot, ReplaceAndDelete, ..."""
+    """What happens to the old resource: Delete, Retain, Snapshot, ReplaceAndDelete and so on."""
     properties: tuple[str, ...] = ()
     """The properties that differ, sorted."""
 
 
 class StackPlan(msgspec.Struct, frozen=True):
-    """What would be done to one stack."""
+    """The planned changes to one stack."""
 
     name: str
     new: bool
@@ -69,67 +69,68 @@ class StackPlan(msgspec.Struct, frozen=True):
 
 
 class CostPart(msgspec.Struct, frozen=True):
-    """One line of the bill of an idle month."""
+    """One line of the monthly idle cost breakdown."""
 
     what: str
     count: int
     usd: float
     paused_usd: float
-    """What is left of it while the environment is paused."""
+    """The monthly cost that remains while the environment is paused."""
 
 
 class Cost(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What stands still and costs all the same, in US dollars a month at list price.
+    """The cost of idle resources, in US dollars per month at list price.
 
-    A plan from before the parts keeps its digest: what has its default is not written.
+    Fields with default values are not serialised, so plans made before ``parts`` existed keep their digest.
     """
 
     before_usd: float
     after_usd: float
     budget_usd: float
     by_use: tuple[str, ...]
-    """Kinds of resources that cost by use, or whose price is not known here."""
+    """Resource types that are billed by usage or have no known price."""
     parts: tuple[CostPart, ...] = ()
-    """What ``after_usd`` is the sum of, the dearest first."""
+    """The breakdown of ``after_usd``, most expensive first."""
     used: tuple[str, ...] = ()
-    """What of Bedrock costs by use, with its price."""
+    """Descriptions of the Bedrock resources that are billed by usage, with their prices."""
 
     @property
     def paused_usd(self) -> float:
-        """What is left of ``after_usd`` while the environment is paused."""
+        """The part of ``after_usd`` that remains while the environment is paused."""
         return sum(part.paused_usd for part in self.parts)
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """Everything that an approval is about."""
+    """A deployment plan: everything that an approval covers."""
 
     environment: str
     target: str
     assembly: str
     stacks: tuple[StackPlan, ...]
-    """In the order of their dependencies; those without a change are left out."""
+    """The stacks that have changes, in dependency order."""
     hazards: tuple[Hazard, ...]
     cost: Cost
 
     @property
     def changes(self) -> int:
-        """How many resources would be changed."""
+        """Number of resources that the plan changes."""
         return sum(len(stack.changes) for stack in self.stacks)
 
     def at(self, level: Level) -> int:
-        """How many hazards are of one level."""
+        """Return the number of hazards with the severity ``level``."""
         return sum(hazard.level is level for hazard in self.hazards)
 
 
 def digest(plan: Plan) -> str:
-    """What an approval names, in hexadecimal; the same before and after the plan lay on disk."""
-    # An integer where a float belongs is written as one, and read back as a float.
+    """Return the hexadecimal digest that approves the plan. Saving and loading do not change it."""
+    # Round-trip first, because an integer in a float field is written as an integer but read as a
+    # float.
     kept = msgspec.json.decode(msgspec.json.encode(plan), type=Plan)
     return digest_of("deploy plan", msgspec.json.encode(kept, order="deterministic")).hex()
 
 
 def changes_of(described: list[dict[str, Any]]) -> tuple[Change, ...]:
-    """The changes of one ``DescribeChangeSet`` (all its pages), sorted by their logical ids."""
+    """Return the changes from all pages of a ``DescribeChangeSet`` response, sorted by logical ID."""
     found = []
     for entry in described:
         change = entry.get("ResourceChange")

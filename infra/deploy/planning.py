@@ -1,4 +1,4 @@
-"""Makes the plan of a run: change sets prepared, read back, and judged."""
+"""Builds a run's plan from its prepared change sets, and adds the hazards and the cost."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -18,12 +18,12 @@ Template = dict[str, Any]
 
 
 def change_set_name(run: int) -> str:
-    """What the change sets of run ``run`` are called."""
+    """Return the name of the change sets of run ``run``."""
     return f"incident-commander-run-{run}"
 
 
 def way_back_name(run: int) -> str:
-    """What the change sets of its rollback are called."""
+    """Return the name of the change sets that roll back run ``run``."""
     return f"{change_set_name(run)}-back"
 
 
@@ -35,18 +35,18 @@ def read_plan(
     change_set: str,
     before: dict[str, str],
 ) -> Plan:
-    """The plan that the prepared change sets make up.
+    """Read the prepared change sets and return the plan.
 
     Args:
-        cloud: the account.
-        environment: what it is for.
-        assembly: where the assembly lies.
-        digest: the assembly's.
-        change_set: what the change sets are called.
-        before: each stack's status before anything was prepared.
+        cloud: The AWS client.
+        environment: The target environment.
+        assembly: The assembly's directory.
+        digest: The assembly's digest.
+        change_set: The name of the change sets.
+        before: Each stack's status before the change sets were prepared.
 
     Raises:
-        CloudFailed: a change set could not be made or read.
+        CloudFailed: A change set could not be created or read.
     """
     stacks = stacks_of(assembly)
     changes = {stack.name: cloud.changes(stack.name, change_set) for stack in stacks}
@@ -55,12 +55,12 @@ def read_plan(
 
 
 def compare(cloud: Cloud, environment: Environment, assembly: Path) -> Plan:
-    """What an assembly would change, by its templates alone: for who may read and nothing else.
+    """Return a plan made by comparing templates, which needs only read permissions.
 
-    Nobody can approve it: there are no change sets that could be carried out.
+    This plan cannot be approved, because it has no change sets to execute.
 
     Raises:
-        CloudFailed: the account cannot be asked.
+        CloudFailed: AWS cannot be queried.
     """
     stacks = stacks_of(assembly)
     before = {stack.name: cloud.fact(stack.name).status for stack in stacks}
@@ -72,9 +72,9 @@ def compare(cloud: Cloud, environment: Environment, assembly: Path) -> Plan:
 def _templates(
     cloud: Cloud, stacks: Sequence[StackOf], before: Mapping[str, str]
 ) -> dict[str, tuple[Template, Template]]:
-    """For each stack, what is deployed now and what would be."""
+    """Return the deployed template and the new template of each stack."""
     return {
-        # A stack in review shows the template of its change set; nothing of it is there yet.
+        # A stack in review returns its change set's template, although nothing is deployed yet.
         stack.name: (
             {} if _is_new(stack.name, before) else cloud.template(stack.name),
             template_of(stack),
@@ -94,17 +94,17 @@ def _judged(
     templates: Mapping[str, tuple[Template, Template]],
     before: dict[str, str],
 ) -> Plan:
-    """The plan that the changes make up, with hazards and cost."""
+    """Build the plan from the changes, with its hazards and cost."""
     plans = [
         StackPlan(name, _is_new(name, before), found) for name, found in changes.items() if found
     ]
     cost = cost_of(templates, environment.budget_usd_per_month)
-    # An emulator costs nothing, whatever its stacks would cost elsewhere.
+    # The emulator is free, so it gets no cost hazards.
     charged = Cost(0.0, 0.0, cost.budget_usd, ()) if environment.emulated else cost
     hazards = hazards_of(plans, templates, before, charged) + settings_in_vain(environment.owner)
     return Plan(environment.name, banner(environment), digest, tuple(plans), hazards, cost)
 
 
 def names_of(stacks: Sequence[StackPlan]) -> tuple[str, ...]:
-    """The names of the stacks that change, in order."""
+    """Return the names of the planned stacks, in order."""
     return tuple(stack.name for stack in stacks)

@@ -1,4 +1,4 @@
-"""What is looked at before anything is done: each with its verdict and the evidence for it."""
+"""Pre-flight checks that run before a deployment, each with a verdict and evidence."""
 
 import shutil
 import subprocess
@@ -26,26 +26,29 @@ __all__ = ["Ground", "look", "watched_objection"]
 
 FREE_BYTES = 512 << 20
 LEAST_BOOTSTRAP = 6
-"""The default synthesiser of CDK v2 needs it."""
+"""The oldest bootstrap version that the default synthesiser of CDK v2 supports."""
 STACK_LIMIT = "StackLimit"
 CHECKED = ("infra",)
-"""What lint and types are asked about: what is about to describe the account."""
+"""The packages to lint and type-check: those that define the infrastructure."""
 Result = tuple[Verdict, str]
 
 
 class Ground(NamedTuple):
-    """What the checks look at."""
+    """The inputs of the pre-flight checks."""
 
     environment: Environment
     cloud: Cloud
     source: Source
     folder: Path
     stacks: int
-    """How many stacks will be deployed, at most."""
+    """Maximum number of stacks that will be deployed."""
 
 
 def look(ground: Ground, told: Callable[[Finding], None] = lambda _: None) -> tuple[Finding, ...]:
-    """All checks, in order; credentials that are wrong end it, since nobody else may be asked."""
+    """Run all checks in order.
+
+    Stop if the account check fails, to avoid querying a wrong account.
+    """
     found = []
     for name, check in CHECKS.items():
         verdict, evidence = check(ground)
@@ -58,7 +61,7 @@ def look(ground: Ground, told: Callable[[Finding], None] = lambda _: None) -> tu
 
 
 def _tools(_: Ground) -> Result:
-    """Node runs and the CDK lies beside it; to ask the CDK itself takes it a second to load."""
+    """Check that Node runs and the CDK is installed, without starting the CDK, which takes a second."""
     try:
         argv = [str(node()), "--version"]
         said = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True).stdout
@@ -99,7 +102,7 @@ def _types(ground: Ground) -> Result:
 
 
 def _tool(ground: Ground, tool: str, argv: list[str]) -> Result:
-    """Run a tool of ours over what describes the account; the emulator is spared the wait."""
+    """Run ruff or mypy on the infrastructure code. mypy is skipped for the emulator to save time."""
     if ground.environment.emulated and tool == "mypy":
         return Verdict.NOT_CHECKED, "asked for AWS only: make check says the same"
     import importlib.util
@@ -116,14 +119,14 @@ def _tool(ground: Ground, tool: str, argv: list[str]) -> Result:
         return Verdict.FAILED, f"{tool} took longer than 600 s"
     if done.returncode:
         lines = (done.stdout or done.stderr).strip().splitlines()
-        # On the emulator one tries what is not finished yet; an account gets what is.
+        # Unfinished code may be tried on the emulator, but not deployed to a real account.
         verdict = Verdict.DEGRADED if ground.environment.emulated else Verdict.FAILED
         return verdict, f"{tool}: {(lines or ['no word'])[0][:200]} ({len(lines)} lines)"
     return Verdict.OK, f"{tool} finds nothing in {', '.join(CHECKED)}"
 
 
 def watched_objection(environment: Environment) -> str:
-    """Why the swarm of ``environment`` could not watch anything; empty when it can."""
+    """Return what is wrong with the environment's swarm settings, or ``""`` if they are usable."""
     path = WATCHED / environment.name / "swarm.toml"
     try:
         settings, _, _ = read_settings(path)
@@ -135,7 +138,7 @@ def watched_objection(environment: Environment) -> str:
 
 
 def models_objection(environment: Environment, models: Models | None) -> str:
-    """What of Bedrock was asked for and could not be used; empty where all can."""
+    """Return why a requested Bedrock feature cannot be used, or ``""`` if all of them can."""
     where = f"{WATCHED / environment.name / 'swarm.toml'}"
     if models is None or not models.bedrock:
         if environment.owner.guardrail:
@@ -167,7 +170,7 @@ def _account(ground: Ground) -> Result:
 
 
 def _operators(ground: Ground) -> Result:
-    """Somebody must be able to approve and to freeze: keys are bound when the swarm is founded."""
+    """Check that an operator is configured to approve and freeze. Keys are fixed at bootstrap."""
     place = ground.environment
     if place.owner.operators or place.emulated:
         return Verdict.OK, ", ".join(sorted(place.owner.operators)) or "whoever deploys"
@@ -195,7 +198,7 @@ def _bootstrap(ground: Ground) -> Result:
     has = f"version {version}, {LEAST_BOOTSTRAP} is needed" if version else "none yet"
     if place.emulated:
         return Verdict.OK, f"{has}; it is made before the plan"
-    # Its roles may do anything in the account: that is for the account's owner to decide.
+    # The CDK's bootstrap roles have full access, so creating them is the account owner's decision.
     return (
         Verdict.FAILED,
         f"{has}: .venv/bin/cdk bootstrap aws://{place.account}/{place.region} (docs/deploy.md)",
@@ -218,7 +221,7 @@ def _quota(ground: Ground) -> Result:
 
 
 def bootstrap_version(cloud: Cloud) -> int:
-    """The version of the CDK's bootstrap in the account; 0 when there is none."""
+    """Return the account's CDK bootstrap version, or 0 if it is not bootstrapped."""
     text = cloud.outputs(["CDKToolkit"]).get("BootstrapVersion", "0")
     return int(text) if text.isdigit() else 0
 
@@ -235,4 +238,4 @@ CHECKS: dict[str, Callable[[Ground], Result]] = {
     "bootstrap": _bootstrap,
     "quota": _quota,
 }
-"""Cheap ones first; the account before anything is asked of it."""
+"""The checks in order: cheap ones first, and the account check before any other AWS call."""

@@ -1,4 +1,4 @@
-"""How far a deployment is, from the events of its stacks (pure)."""
+"""Computes a deployment's progress from its CloudFormation stack events. No I/O."""
 
 from dataclasses import dataclass, field
 
@@ -14,19 +14,22 @@ TYPICAL_S = {
     "AWS::DynamoDB::Table": 30.0,
     "AWS::IAM::Role": 20.0,
 }
-"""Rough times of real AWS, used only until a stack has told its own pace."""
+"""Approximate durations on real AWS, used until a stack's own rate of progress is known."""
 OTHERWISE_S = 10.0
 PACE_S = 5.0
-"""A pace is known after so long; what is done sooner was cheap."""
+"""Elapsed time needed to trust the measured rate.
+
+Resources that finish sooner are the quick ones.
+"""
 
 
 @dataclass(frozen=True)
 class ResourceEvent:
-    """One event of one resource."""
+    """One CloudFormation event of one resource."""
 
     id: str
     at_s: float
-    """Unix seconds, as CloudFormation stamped it."""
+    """CloudFormation's timestamp, in Unix seconds."""
     logical: str
     type: str
     status: str
@@ -35,13 +38,13 @@ class ResourceEvent:
 
 @dataclass
 class StackProgress:
-    """One stack on its way."""
+    """The progress of an operation on one stack."""
 
     name: str
     planned: dict[str, str]
     """Logical id and type of each resource that will change."""
     expected_s: float = 0.0
-    """How long the same stack took the last time; 0 where nobody knows."""
+    """Duration of this stack's previous deployment, or 0 if unknown."""
     began_s: float = 0.0
     status: str = ""
     done: set[str] = field(default_factory=set)
@@ -49,7 +52,7 @@ class StackProgress:
     _seen: set[str] = field(default_factory=set)
 
     def take(self, event: ResourceEvent) -> bool:
-        """Count one event; False if it was known already."""
+        """Record one event. Return False if it was already recorded."""
         if event.id in self._seen:
             return False
         self._seen.add(event.id)
@@ -64,20 +67,21 @@ class StackProgress:
 
     @property
     def total(self) -> int:
-        """Resources that will change."""
+        """Number of resources that will change."""
         return len(self.planned)
 
     @property
     def settled(self) -> bool:
-        """Whether the stack has come to rest."""
+        """Whether the stack's operation has finished."""
         return self.status.endswith(("_COMPLETE", "_FAILED")) and "CLEANUP" not in self.status
 
 
 def left_s(stack: StackProgress, now_s: float) -> float:
-    """Seconds that a stack probably still takes.
+    """Estimate the remaining seconds of a stack's operation.
 
-    Its own last time where that is known; else its pace so far, weighed by what such resources
-    typically take; the typical times alone before the first one is done.
+    Use the stack's previous duration if it is known. Otherwise scale the typical durations of the
+    remaining resources by the rate so far. Before the first resource is done, use the typical
+    durations alone.
     """
     if stack.settled:
         return 0.0

@@ -1,4 +1,4 @@
-"""What a health suite found, as it is kept."""
+"""The stored report of a deployment's health checks."""
 
 import msgspec
 
@@ -10,23 +10,23 @@ __all__ = ["HealthReport", "read_report"]
 
 
 class HealthReport(msgspec.Struct, frozen=True):
-    """What a health suite found."""
+    """The results of one run of the health checks."""
 
     at_ms: int
     environment: str
     build: str
     findings: tuple[Finding, ...]
     measured_ms: dict[str, float]
-    """The best time of each thing that was timed."""
+    """The best latency measured for each target."""
     drifted: tuple[str, ...] | None = None
-    """Resources that are not as their stacks say; None: nobody has looked."""
+    """The resources that have drifted from their templates. None if drift was not checked."""
 
 
 def read_report(shelf: Shelf) -> HealthReport | None:
-    """The newest report; None when there is none.
+    """Return the latest health report, or None if there is none.
 
     Raises:
-        Malformed: it cannot be read.
+        Malformed: The report is unreadable.
     """
     try:
         return msgspec.json.decode(shelf.health.read_bytes(), type=HealthReport)

@@ -1,8 +1,9 @@
-"""A pause of an environment: which tasks end in which order, and what it is while they rest (pure).
+"""Plans a pause: the order in which tasks stop, and the environment's paused state. No I/O.
 
-Who votes ends first, so that nobody decides any more; then who acts on decisions, with time to finish
-what was begun; then the bus, over which they say goodbye. They come back the other way round. What is
-watched ends after its watchers and is back before them: nobody takes a pause for an incident.
+The engine and agents stop first, so that no more decisions are made. The actuator stops next, with
+time to finish its actions. The bus follows, because the others use it to shut down. A resume
+reverses the order. Monitored services stop last and start first, so that a pause is not mistaken
+for an incident.
 """
 
 from collections.abc import Mapping, Sequence
@@ -28,28 +29,34 @@ _ORDER = (
     ("actuator", frozenset({"actuator"})),
     ("bus", frozenset({"bus"})),
 )
-"""By the first word of a task's command; whoever has another one is watched."""
+"""The steps, each with the first word of its tasks' commands.
+
+Any other task is a monitored service.
+"""
 _WATCHED = "watched services"
 STOPPED_BY_HAND = "actuator"
-"""Stopping it is how a person takes the swarm's hands away (docs/aws.md): that is no pause."""
+"""Operators stop the actuator to disable remediation (docs/aws.md).
+
+That does not count as a pause.
+"""
 
 
 @dataclass(frozen=True)
 class Workload:
-    """One ECS service of an assembly."""
+    """One ECS service in an assembly."""
 
     resource: str
-    """``Stack.LogicalId``."""
+    """The resource's name, as ``Stack.LogicalId``."""
     cluster: str
     service: str
     role: str
-    """The first word of its command: engine, agent, actuator, bus, or another."""
+    """The first word of the task's command: engine, agent, actuator, bus or something else."""
     count: int
-    """How many tasks it has while it does not rest."""
+    """The desired task count when the environment is not paused."""
 
 
 class Step(NamedTuple):
-    """Services whose tasks end, or start, at once."""
+    """A group of ECS services whose tasks stop or start together."""
 
     name: str
     workloads: tuple[Workload, ...]
@@ -65,7 +72,7 @@ class Rest(StrEnum):
 
 
 def workloads_of(stack: str, template: Template) -> list[Workload]:
-    """The services that a stack's template holds."""
+    """Return the ECS services in a stack's template."""
     resources: Mapping[str, Template] = template.get("Resources", {})
 
     def referred(value: object) -> Template:
@@ -92,7 +99,7 @@ def workloads_of(stack: str, template: Template) -> list[Workload]:
 
 
 def pause_steps(workloads: Sequence[Workload]) -> list[Step]:
-    """The steps of a pause in their order; a resume takes them from the last to the first."""
+    """Return the steps of a pause in order. A resume runs them in reverse."""
     steps = [
         Step(name, tuple(one for one in workloads if one.role in roles)) for name, roles in _ORDER
     ]
@@ -102,7 +109,7 @@ def pause_steps(workloads: Sequence[Workload]) -> list[Step]:
 
 
 def rest_of(wanted: Mapping[str, int]) -> Rest:
-    """What the swarm is, whose services are wanted to have so many tasks each."""
+    """Return the pause state, given each ECS service's desired task count."""
     resting = {name for name, count in wanted.items() if not count}
     if resting and len(resting) == len(wanted):
         return Rest.WHOLE
@@ -112,7 +119,10 @@ def rest_of(wanted: Mapping[str, int]) -> Rest:
 
 
 def without_gateways(template: Template) -> Template:
-    """The template without NAT gateways and the routes to them; addresses stay, for the way back."""
+    """Return the template without NAT gateways and their routes.
+
+    IP addresses stay for the resume.
+    """
     resources: Mapping[str, Template] = template.get("Resources", {})
     gone = {name for name, resource in resources.items() if resource.get("Type") == GATEWAY}
     if not gone:

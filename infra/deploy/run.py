@@ -1,6 +1,6 @@
-"""What a run of a deployment is: its phases, its events, and what is known of it (values).
+"""The data types of a deployment run: its phases, events and state.
 
-Tags and field names stand in journals: they are added to, never changed.
+Tags and field names are stored in journals. New ones may be added, but existing ones never change.
 """
 
 from dataclasses import dataclass
@@ -32,7 +32,7 @@ __all__ = [
 
 
 class Kind(StrEnum):
-    """What a run is for."""
+    """The operation that a deployment run performs."""
 
     PLAN = "plan"
     APPLY = "apply"
@@ -41,7 +41,7 @@ class Kind(StrEnum):
 
 
 class Phase(StrEnum):
-    """Where a run stands."""
+    """The phase of a deployment run."""
 
     PREFLIGHT = "pre-flight"
     SYNTHESIS = "synthesis"
@@ -57,9 +57,9 @@ class Phase(StrEnum):
     ROLLED_BACK = "rolled back"
     DESTROYED = "destroyed"
     REFUSED = "refused"
-    """Nothing was changed."""
+    """The run ended without changing anything."""
     FAILED = "failed"
-    """Something was changed, and a person has to look; ``remedy`` says how."""
+    """The run failed after making changes and needs an operator. ``remedy`` has the next step."""
 
 
 ENDS = frozenset(
@@ -68,26 +68,26 @@ ENDS = frozenset(
 
 
 UNTOUCHED = frozenset({Phase.PREFLIGHT, Phase.SYNTHESIS, Phase.PLAN, Phase.APPROVAL})
-"""Nothing has been changed yet."""
+"""The phases in which nothing has been changed yet."""
 
 
 class Verdict(StrEnum):
-    """What came of a check."""
+    """The verdict of a pre-flight or health check."""
 
     OK = "ok"
     DEGRADED = "degraded"
-    """It works, but not as well as it should; does not stop a deployment."""
+    """The component works, but worse than it should. This does not stop a deployment."""
     CONTROL_PLANE_ONLY = "control-plane-only"
-    """The emulator knows that it exists, and cannot do what it is for: nothing was proven."""
+    """The resource exists in the emulator, but its function is not emulated and so is unverified."""
     NOT_CHECKED = "not-checked"
-    """It could not be looked at here; never counts as good."""
+    """The check could not run here. This never counts as a pass."""
     PAUSED = "paused"
-    """It rests because a person wanted it to."""
+    """A user paused the environment."""
     FAILED = "failed"
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """What one check found."""
+    """The result of one pre-flight or health check."""
 
     name: str
     verdict: Verdict
@@ -97,53 +97,53 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 class Event(msgspec.Struct, frozen=True, tag_field="event"):
-    """Something that happened in a run."""
+    """Base class of the events in a deployment run."""
 
 
 class Began(Event, frozen=True, tag="began"):
-    """Somebody wanted it."""
+    """Event: a user requested the run."""
 
     number: int
     kind: Kind
     environment: str
     target: str
-    """The banner that names account, region and endpoint."""
+    """A description of the target's account, region and endpoint."""
     build: str
     needs_approval: bool
-    """Whether a person has to name the plan's digest."""
+    """Whether a user must approve the plan by its digest."""
     needs_name: bool
-    """Whether he has to type the environment's name as well."""
+    """Whether the user must also type the environment's name."""
     bake_s: int
     good: int = 0
-    """The run to go back to when this one fails; 0: nothing was ever good here."""
+    """The run to roll back to if this one fails, or 0 if there is no known good run."""
 
 
 class Preflighted(Event, frozen=True, tag="pre-flight"):
-    """What was looked at before anything was done."""
+    """Event: the pre-flight checks finished with these results."""
 
     findings: tuple[Finding, ...]
 
 
 class Synthesised(Event, frozen=True, tag="synthesised"):
-    """The assembly exists and is kept."""
+    """Event: the cloud assembly was synthesised and stored."""
 
     assembly: str
-    """Hexadecimal digest over all its files."""
+    """Hexadecimal digest of all the assembly's files."""
 
 
 class Planned(Event, frozen=True, tag="planned"):
-    """What would be changed."""
+    """Event: the plan was created."""
 
     plan: str
-    """Hexadecimal digest of the plan: what an approval names."""
+    """Hexadecimal digest of the plan, which an approval must give."""
     changes: int
     stacks: tuple[str, ...]
-    """The stacks that change, in the order of their dependencies."""
+    """The stacks that change, in dependency order."""
     dangers: int
 
 
 class Approved(Event, frozen=True, tag="approved"):
-    """A person's yes to exactly one plan."""
+    """Event: a user approved one specific plan."""
 
     plan: str
     by: str
@@ -151,39 +151,39 @@ class Approved(Event, frozen=True, tag="approved"):
 
 
 class Succeeded(Event, frozen=True, tag="succeeded"):
-    """Apply, rollback or destroy did what it was told."""
+    """Event: an apply, rollback or destroy step succeeded."""
 
 
 class Checked(Event, frozen=True, tag="checked"):
-    """What the health suite found."""
+    """Event: the health checks finished with these results."""
 
     findings: tuple[Finding, ...]
 
 
 class Baked(Event, frozen=True, tag="baked"):
-    """The alarms were watched for long enough, or one of them rang."""
+    """Event: the bake period ended, or an alarm fired during it."""
 
     alarms: tuple[str, ...] = ()
     watched: int = 0
-    """How many alarms there were."""
+    """Number of alarms that were watched."""
 
 
 class Broke(Event, frozen=True, tag="broke"):
-    """What the run was about to do could not be done."""
+    """Event: the current step failed."""
 
     reason: str
     remedy: str = ""
 
 
 class Stopped(Event, frozen=True, tag="stopped"):
-    """A person ended it, or a later run takes its place."""
+    """Event: a user stopped the run, or a later run superseded it."""
 
     reason: str
 
 
 @dataclass(frozen=True)
 class Run:
-    """Where a run stands."""
+    """The current state of a deployment run."""
 
     number: int = 0
     kind: Kind = Kind.APPLY
@@ -202,22 +202,22 @@ class Run:
     stacks: tuple[str, ...] = ()
     approved_by: str = ""
     findings: tuple[Finding, ...] = ()
-    """Of the last health suite."""
+    """The results of the latest health checks."""
     rollbacks: int = 0
-    """How often the way back was begun."""
+    """Number of rollback attempts so far."""
     reason: str = ""
-    """Why it is not what it was meant to be; empty while all is well."""
+    """Why the run failed, was refused or was rolled back. Empty otherwise."""
     remedy: str = ""
-    """What a person can do about it."""
+    """What the user can do to fix the problem."""
 
     @property
     def over(self) -> bool:
-        """Whether nothing more will happen."""
+        """Whether the run has ended."""
         return self.phase in ENDS
 
     @property
     def well(self) -> bool:
-        """Whether it did what it was begun for."""
+        """Whether the run achieved what was requested."""
         match self.kind:
             case Kind.PLAN:
                 return self.phase is Phase.APPROVAL

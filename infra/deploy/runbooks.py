@@ -1,4 +1,4 @@
-"""Brings the user's runbooks to the knowledge base: what changed since the last time, and no secret in it."""
+"""Uploads the user's changed runbooks to the Bedrock knowledge base, with secrets removed."""
 
 import json
 from collections.abc import Callable, Mapping
@@ -22,11 +22,11 @@ from infra.names import RUNBOOKS, Names
 __all__ = ["Base", "publish", "publish_runbooks"]
 
 KNOWN = "runbooks.json"
-"""What lies in the archive beside the folder: by name, the digest of each runbook that is in it."""
+"""Key of the index in the archive bucket, which maps each uploaded runbook's name to its digest."""
 
 
 class Base(NamedTuple):
-    """A knowledge base, and where it reads."""
+    """A knowledge base, its data source and the bucket that it reads from."""
 
     name: str
     source: str
@@ -34,9 +34,9 @@ class Base(NamedTuple):
 
 
 def publish_runbooks(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None:
-    """Have the environment's knowledge base know the runbooks of its swarm; where it cannot, say why.
+    """Sync the swarm's runbooks to the environment's knowledge base, and report any failure.
 
-    No deployment fails for it: whoever looks for a runbook has the files themselves.
+    A failure does not fail the deployment, because runbook search can still use the files directly.
     """
     place = names.environment
     if not place.owner.knowledge_base:
@@ -49,7 +49,7 @@ def publish_runbooks(cloud: Cloud, names: Names, tell: Callable[[str], None]) ->
             return
         made = cloud.outputs([names.stack("Bedrock")])
         if "RunbookSourceId" not in made:
-            return  # This assembly has none.
+            return  # This assembly has no knowledge base.
         base = Base(made["KnowledgeBaseId"], made["RunbookSourceId"], names.archive_bucket)
         tell(f"knowledge base: {publish(cloud, base, settings.runbooks.beside(settings_file))}")
     except (Malformed, CloudFailed, ClientError, BotoCoreError, OSError) as error:
@@ -57,12 +57,12 @@ def publish_runbooks(cloud: Cloud, names: Names, tell: Callable[[str], None]) ->
 
 
 def publish(cloud: Cloud, base: Base, folder: Path) -> str:
-    """Bring ``base`` what changed in ``folder``, and have it read that; what was done, in words.
+    """Upload the changes in the directory ``folder``, start an ingestion job and return a summary.
 
     Raises:
-        BotoCoreError, ClientError: the account refuses, for instance while it reads already.
-        Malformed: there is no such folder.
-        OSError: a file cannot be read.
+        BotoCoreError, ClientError: AWS rejects a request, for example during another ingestion.
+        Malformed: The directory does not exist.
+        OSError: A file is unreadable.
     """
     s3 = cloud.client("s3")
     texts = {name: _text(folder / name) for name in walk(folder).files}
@@ -79,7 +79,7 @@ def publish(cloud: Cloud, base: Base, folder: Path) -> str:
     cloud.client("bedrock-agent").start_ingestion_job(
         knowledgeBaseId=base.name, dataSourceId=base.source
     )
-    # Last, so that whoever breaks off before it begins again.
+    # Write the index last, so that an interrupted sync is repeated next time.
     s3.put_object(Bucket=base.bucket, Key=KNOWN, Body=json.dumps(now).encode())
     return f"{len(now)} runbooks, {len(changed)} of them new or changed, {len(gone)} gone"
 

@@ -1,4 +1,4 @@
-"""What a screen shows of an environment: one row, made from its journals."""
+"""Builds an environment's status row for UI clients from its deployment journals."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -17,7 +17,7 @@ __all__ = ["refused_row", "row_of"]
 SHOWN_RUNS = 12
 SHOWN_HAZARDS = 40
 EMULATED = "local"
-"""Costs nothing."""
+"""The name of the emulated environment, which costs nothing."""
 _OF_VERDICT = {
     Verdict.OK: Health.OK,
     Verdict.DEGRADED: Health.WARN,
@@ -30,10 +30,10 @@ _OF_LEVEL = {Level.DANGER: Health.BROKEN, Level.WARNING: Health.WARN, Level.NOTE
 
 
 def row_of(shelf: Shelf, target: str, *, busy: bool, said: str = "") -> DeployRow:
-    """The environment of ``shelf`` as it stands; ``said``: the last words of who works on it.
+    """Return the current status of an environment. ``said`` is the deploy command's latest output.
 
     Raises:
-        Malformed: a file of it cannot be read; names the file.
+        Malformed: One of the environment's files is unreadable. The message names it.
     """
     report = read_report(shelf)
     newest = shelf.newest()
@@ -68,7 +68,7 @@ def row_of(shelf: Shelf, target: str, *, busy: bool, said: str = "") -> DeployRo
 
 
 def refused_row(name: str, why: str) -> DeployRow:
-    """An environment that cannot be deployed to, and why."""
+    """Return the row for an environment that cannot be deployed to, with the reason."""
     return DeployRow(
         environment=name,
         target=why,
@@ -89,13 +89,13 @@ def refused_row(name: str, why: str) -> DeployRow:
 
 
 def _phase(run: Run, report: HealthReport | None) -> str:
-    """Where the newest run stands; once it is over, whether what it deployed rests."""
+    """Return the latest run's phase, or "paused" if the run has ended and the environment is paused."""
     paused = report is not None and any(it.verdict is Verdict.PAUSED for it in report.findings)
     return Verdict.PAUSED.value if run.over and paused else run.phase.value
 
 
 def _health(report: HealthReport | None) -> Health:
-    """The worst verdict; what proves nothing counts for nothing."""
+    """Return the worst health among the checks, ignoring inconclusive ones."""
     if report is None:
         return Health.UNKNOWN
     verdicts = {finding.verdict for finding in report.findings}
@@ -133,7 +133,7 @@ def _hazards(folder: RunFolder) -> tuple[str, ...]:
 
 
 def _stacks(lines: Sequence[Line]) -> tuple[str, ...]:
-    """The last word on each stack, in the order in which they began."""
+    """Return the latest progress line of each stack, in the order in which the stacks started."""
     last: dict[str, Progress] = {}
     for line in lines:
         if isinstance(line.what, Progress):
@@ -152,7 +152,7 @@ def _stack(line: Progress) -> str:
 
 
 def _checks(findings: Sequence[Finding]) -> tuple[str, ...]:
-    """Each check; what proves nothing says so in its words."""
+    """Return a line for each check, which includes the verdict unless it is OK."""
     return tuple(
         f"{_OF_VERDICT[finding.verdict].value} {finding.name}: "
         + (f"{finding.verdict.value}, " if finding.verdict is not Verdict.OK else "")

@@ -1,4 +1,4 @@
-"""What is about to be deployed: a build id, and whether all of it is committed."""
+"""Identifies the code to deploy: its build ID and any uncommitted changes."""
 
 import hashlib
 import subprocess
@@ -9,21 +9,21 @@ __all__ = ["REPOSITORY", "Source", "source_of"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 DEPLOYED = ("engine", "infra", "controlroom", "chaos", "lab", "assets", "main.py", "requirements")
-"""What an image is made from, where there is no git to ask."""
+"""The paths that go into the image. They are hashed for the build ID when git is unavailable."""
 
 
 class Source(NamedTuple):
-    """Which code this is."""
+    """The revision of the code in a working tree."""
 
     build: str
-    """A commit, with a digest of what differs from it: ``4f3efd4a1b2c-d1c9``."""
+    """The commit hash, plus a digest of any uncommitted changes: ``4f3efd4a1b2c-d1c9``."""
     changed: tuple[str, ...]
-    """Files that are not committed as they are."""
+    """The files with uncommitted changes."""
     versioned: bool
 
 
 def source_of(repository: Path) -> Source:
-    """Which code lies in ``repository``."""
+    """Return the revision of the code in ``repository``."""
     commit = _git(repository, "rev-parse", "HEAD").strip().decode()
     if not commit:
         return Source(f"files-{_digest_of_files(repository)[:12]}", (), versioned=False)
@@ -41,7 +41,7 @@ def source_of(repository: Path) -> Source:
 
 
 def _git(repository: Path, *arguments: str) -> bytes:
-    """What git answers; nothing where there is no git or no repository."""
+    """Run git and return its output, or ``b""`` if git or the repository is missing."""
     try:
         return subprocess.run(
             ["git", "-C", str(repository), *arguments], capture_output=True, check=True, timeout=30

@@ -1,4 +1,4 @@
-"""What a CloudFormation stack's status means, and the way out of those that are stuck (pure).
+"""Interprets CloudFormation stack statuses and picks the recovery for stuck stacks. No I/O.
 
 Source: AWS CloudFormation User Guide, "Stack status codes" and "Continue rolling back an update".
 """
@@ -15,7 +15,7 @@ ROLLED_BACK = frozenset(
 
 
 class Way(StrEnum):
-    """What has to be done before a stack can be changed."""
+    """The action needed before a stack can be updated."""
 
     NONE = "nothing"
     WAIT = "wait until it has settled"
@@ -25,18 +25,18 @@ class Way(StrEnum):
 
 
 class StackFact(NamedTuple):
-    """What the cloud says of one stack."""
+    """The status that CloudFormation reports for one stack."""
 
     name: str
     status: str
-    """Empty: there is no such stack."""
+    """The stack status code, or ``""`` if the stack does not exist."""
     reason: str = ""
     pending: bool = False
-    """Whether the change set of the plan is still there, not carried out."""
+    """Whether the plan's change set exists and has not been executed yet."""
 
 
 def way_out(status: str) -> Way:
-    """What has to be done before a stack of this status can be changed."""
+    """Return the action needed before a stack with this status can be updated."""
     if status == "REVIEW_IN_PROGRESS" or not status:
         return Way.NONE
     if status.endswith("_IN_PROGRESS"):
@@ -47,12 +47,13 @@ def way_out(status: str) -> Way:
         return Way.CONTINUE
     if status == "DELETE_FAILED":
         return Way.DELETE_AGAIN
-    # UPDATE_FAILED is left by --disable-rollback, which we never use; an update mends it.
+    # UPDATE_FAILED only results from --disable-rollback, which is never used here. An update fixes
+    # it.
     return Way.NONE
 
 
 class Judgement(StrEnum):
-    """How far the stacks of a plan are."""
+    """The overall progress of a plan's stacks."""
 
     APPLIED = "applied"
     MOVING = "moving"
@@ -61,9 +62,9 @@ class Judgement(StrEnum):
 
 
 def judge(facts: Sequence[StackFact]) -> tuple[Judgement, str]:
-    """How far the stacks of a plan are, and why they failed.
+    """Return the overall progress of a plan's stacks and, if they failed, the reason.
 
-    A change set that was carried out is gone, so its absence is what tells "done" from "not begun".
+    An executed change set no longer exists, so its absence distinguishes "done" from "not started".
     """
     if any(moves(fact) for fact in facts):
         return Judgement.MOVING, ""
@@ -84,11 +85,11 @@ def judge(facts: Sequence[StackFact]) -> tuple[Judgement, str]:
 
 
 def startable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) -> list[str]:
-    """The stacks whose change sets can be carried out now; none any more once one has failed.
+    """Return the stacks whose change sets can be executed now. Return none after any failure.
 
     Args:
-        facts: the stacks of the plan.
-        needs: for each of them, the stacks that it stands on, those outside the plan too.
+        facts: The statuses of the plan's stacks.
+        needs: The dependencies of each stack, including those outside the plan.
     """
     if any(_failed(fact) for fact in facts):
         return []
@@ -101,11 +102,11 @@ def startable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) ->
 
 
 def removable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) -> list[str]:
-    """The stacks that nothing stands on any more, and that are not on their way out.
+    """Return the stacks that have no remaining dependents and no operation in progress.
 
     Args:
-        facts: all stacks that are to go.
-        needs: for each of them, the stacks that it stands on.
+        facts: The statuses of all stacks to delete.
+        needs: The dependencies of each stack.
     """
     there = [fact for fact in facts if fact.status]
     carrying = {need for fact in there for need in needs.get(fact.name, ())}
@@ -113,7 +114,7 @@ def removable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) ->
 
 
 def moves(fact: StackFact) -> bool:
-    """Whether CloudFormation is at work on it."""
+    """Check whether a CloudFormation operation is in progress on the stack."""
     return fact.status.endswith("_IN_PROGRESS") and fact.status != "REVIEW_IN_PROGRESS"
 
 

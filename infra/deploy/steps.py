@@ -1,6 +1,6 @@
-"""The steps of a run, each done for real: what comes of it is an event for the machine.
+"""Executes the steps of a deployment run. Each step returns an event for the state machine.
 
-Every step may be done again: it looks at what is there before it changes anything.
+Every step is idempotent: it checks the current state before it changes anything.
 """
 
 import shutil
@@ -64,20 +64,20 @@ MOST_STACKS = 16
 
 @dataclass(frozen=True)
 class Script:
-    """What is deployed, and how one asks whether it works."""
+    """Specifies what to deploy and how to check its health."""
 
     application: Callable[[str, str], Sequence[str]]
-    """For an environment and a build: the program that writes the assembly."""
+    """Function from an environment name and a build to the command that synthesises the assembly."""
     health: Callable[[Cloud, Path, str], tuple[Finding, ...]]
-    """For the account, the assembly and the build that should answer: what the checks found."""
+    """Function that runs the health checks, given the AWS client, the assembly and the expected build."""
     orphans: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """By stack, resources that a person gives up so that a rollback can go on."""
+    """For each stack, the resources that the user chose to skip so that a rollback can continue."""
     assembly: Path | None = None
-    """Made elsewhere; without it, it is synthesised."""
+    """A prebuilt assembly. If None, the assembly is synthesised."""
 
 
 class Steps:
-    """Does one step of one run."""
+    """Executes the individual steps of a deployment run."""
 
     def __init__(
         self,
@@ -90,7 +90,7 @@ class Steps:
         tell: Callable[[str], None],
         progressed: Callable[[Progress], None],
     ) -> None:
-        """``cdk`` makes a CDK that writes to a log."""
+        """Store the dependencies. ``cdk`` creates a CDK runner that writes to a given log file."""
         self._place = environment
         self._shelf = shelf
         self._cloud = cloud
@@ -102,13 +102,13 @@ class Steps:
         self.good = Good(cloud, shelf)
 
     def do(self, effect: Effect, run: Run, folder: RunFolder) -> AnyEvent:
-        """What came of ``effect``.
+        """Execute ``effect`` and return the resulting event.
 
         Raises:
-            CdkFailed: the CDK could not do it.
-            CloudFailed: the account could not.
-            Malformed: a file of the run cannot be used.
-            OSError: a file of the run cannot be written.
+            CdkFailed: A CDK command failed.
+            CloudFailed: An AWS operation failed.
+            Malformed: One of the run's files is invalid.
+            OSError: One of the run's files cannot be written.
         """
         doing: dict[type[object], Callable[[Run, RunFolder], AnyEvent]] = {
             RunPreflight: self.preflight,
@@ -125,12 +125,15 @@ class Steps:
     # --- before anything is changed -------------------------------------------------------------
 
     def preflight(self, _run: Run, _folder: RunFolder) -> AnyEvent:
-        """Look whether it can be begun at all."""
+        """Run the pre-flight checks."""
         ground = Ground(self._place, self._cloud, self._source, self._shelf.path, MOST_STACKS)
         return Preflighted(look(ground, lambda finding: self._tell(finding_line(finding))))
 
     def synthesise(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Make the assembly and keep it; the emulator gets its bootstrap meanwhile."""
+        """Synthesise and store the assembly.
+
+        For the emulator, run the CDK bootstrap in parallel.
+        """
         out = folder.assembly
         if out.exists():
             self._bootstrap(folder)
@@ -150,14 +153,20 @@ class Steps:
             cdk.synth(application, out, meanwhile=lambda: self._bootstrap(folder))
 
     def _bootstrap(self, folder: RunFolder) -> None:
-        """Give the emulator what the CDK needs, once; an account's owner does it himself."""
+        """Run the CDK bootstrap once for the emulator.
+
+        A real account's owner must run it manually.
+        """
         if self._place.emulated and not bootstrap_version(self._cloud):
             self._tell("bootstrap: the emulator gets what the CDK needs")
             log = folder.log.with_name("bootstrap.log")
             self._make_cdk(log).bootstrap(self._place.account, self._place.region)
 
     def plan(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Prepare the change sets and read them; stuck stacks are helped first, and it is said."""
+        """Create the change sets and build the plan.
+
+        Stuck stacks are recovered and reported first.
+        """
         names = [stack.name for stack in stacks_of(folder.assembly)]
         facts = self._cloud.settle(names)
         stuck = [fact for fact in facts if way_out(fact.status) not in (Way.NONE, Way.WAIT)]
@@ -176,10 +185,10 @@ class Steps:
         write_whole(folder.plan, msgspec.json.encode(plan))
         return Planned(digest(plan), plan.changes, names_of(plan.stacks), plan.at(Level.DANGER))
 
-    # --- changing -------------------------------------------------------------------------------
+    # --- making changes ---------------------------------------------------------------------------
 
     def apply(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Carry out the change sets that were approved, and no others."""
+        """Execute exactly the approved change sets."""
         done = self._apply(run, folder) if run.stacks else Succeeded()
         if isinstance(done, Succeeded):
             publish_runbooks(self._cloud, Names(self._place), self._tell)
@@ -196,7 +205,7 @@ class Steps:
         return carry_out(self._cloud, stacks, change_set_name(run.number), follower)
 
     def return_to_good(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Deploy the good assembly again, and take away what it does not know."""
+        """Redeploy the known good assembly, and delete the stacks that it does not contain."""
         good = self._shelf.folder(run.good)
         wanted = stacks_of(good.assembly)
         names = [stack.name for stack in wanted]
@@ -226,7 +235,7 @@ class Steps:
         return carry_out(self._cloud, back, change_set, self._follower(run, list(planned), planned))
 
     def destroy(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Take every stack away that is known of here."""
+        """Delete all of the environment's stacks that are known from the local records."""
         numbers = [run.good, *reversed(self._shelf.numbers())]
         assemblies = [self._shelf.folder(number).assembly for number in numbers if number]
         assembly = next((found for found in assemblies if found.is_dir()), None)
@@ -235,7 +244,8 @@ class Steps:
         stacks = [*stacks_of(assembly)]
         names = [stack.name for stack in stacks]
         for part in ("Bedrock", "Models"):
-            # Not made any more, it may still be there, and what it stands on would stay with it.
+            # An optional stack may still exist without being in the assembly, and would block the
+            # deletion of its dependencies.
             if (optional := Names(self._place).stack(part)) not in names:
                 stacks.append(StackOf(optional, assembly, tuple(names)))
                 names.append(optional)
@@ -247,10 +257,10 @@ class Steps:
             self.good.forget()
         return gone
 
-    # --- looking --------------------------------------------------------------------------------
+    # --- checking ---------------------------------------------------------------------------------
 
     def health(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Ask everything whether it works, with the build that should answer."""
+        """Run the health checks against the build that should be live."""
         looked, build = folder, run.build
         if run.phase is Phase.RECHECK:
             looked = self._shelf.folder(run.good)
@@ -258,12 +268,12 @@ class Steps:
         findings = self._script.health(self._cloud, looked.assembly, build)
         failed = any(finding.verdict is Verdict.FAILED for finding in findings)
         if run.phase is Phase.RECHECK and run.kind is Kind.ROLLBACK and not failed:
-            # A person chose it: from now on this is what is gone back to.
+            # A user chose this rollback, so its target becomes the last known good run.
             self.good.keep(looked.run(), looked, time.time_ns() // 1_000_000)
         return Checked(findings)
 
     def bake(self, run: Run, folder: RunFolder) -> AnyEvent:
-        """Watch the alarms; then keep the run as the one to go back to."""
+        """Watch the alarms for the bake period, then record the run as known good."""
         deadline = time.monotonic() + run.bake_s
         while True:
             ringing, count = self._cloud.ringing(f"{PREFIX}-{self._place.name}-")
@@ -273,7 +283,8 @@ class Steps:
             if left_s <= 0:
                 break
             time.sleep(min(left_s, ALARMS_EVERY_S))
-        # Before it is said to be good, so that nothing can be called good that is not kept.
+        # Store the run before reporting success, so that every good run is available for a
+        # rollback.
         self.good.keep(run, folder, time.time_ns() // 1_000_000)
         return Baked((), count)
 

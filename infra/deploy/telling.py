@@ -1,4 +1,4 @@
-"""What happens in a deployment, in lines for people (pure)."""
+"""Formats deployment progress, plans and results for the terminal. No I/O."""
 
 from collections.abc import Sequence
 
@@ -33,7 +33,7 @@ SHORT = 12
 
 
 def finding_line(finding: Finding) -> str:
-    """One check, its verdict by glyph and word."""
+    """Format one check's result, with its verdict as a symbol and a word."""
     took = f"  {finding.latency_ms:.0f} ms" if finding.latency_ms else ""
     tries = f"  {finding.tries} tries" if finding.tries > 1 else ""
     verdict = f"{GLYPHS[finding.verdict]} {finding.verdict.value}"
@@ -41,7 +41,7 @@ def finding_line(finding: Finding) -> str:
 
 
 def tally(findings: Sequence[Finding]) -> str:
-    """How many checks ended how, those that prove nothing by name."""
+    """Summarise the checks by verdict, and name those that only verified the control plane."""
     counts = [
         f"{sum(finding.verdict is verdict for finding in findings)} {verdict.value}"
         for verdict in Verdict
@@ -55,7 +55,7 @@ def tally(findings: Sequence[Finding]) -> str:
 
 
 def progress_line(line: Progress) -> str:
-    """One event of one resource."""
+    """Format one CloudFormation resource event."""
     mark = "✖ " if line.status.endswith("_FAILED") or "ROLLBACK" in line.status else ""
     count = f"{line.done}/{line.total}" if line.total else ""
     left = f"  about {line.left_s:.0f} s left" if line.left_s >= 1 else ""
@@ -64,7 +64,7 @@ def progress_line(line: Progress) -> str:
 
 
 def turn_line(before: Run, after: Run) -> str:
-    """A run that went from one phase to the next."""
+    """Format a run's transition from one phase to the next."""
     said = f"run {after.number}: {before.phase.value} → {after.phase.value}"
     if after.phase is Phase.APPROVAL:
         return (
@@ -77,7 +77,7 @@ def turn_line(before: Run, after: Run) -> str:
 
 
 def run_line(run: Run, began: str) -> str:
-    """A run in the list of runs."""
+    """Format one run for the run history."""
     mark = "●" if run.well else ("○" if not run.over else "✖")
     if run.phase is Phase.ROLLED_BACK and not run.well:
         mark = "▲"
@@ -90,7 +90,7 @@ def run_line(run: Run, began: str) -> str:
 
 
 def plan_lines(plan: Plan, digest: str) -> list[str]:
-    """The whole plan: what is changed, what is dangerous, what it costs, and its digest."""
+    """Format a whole plan: its changes, hazards, cost and digest."""
     lines = [f"target   {plan.target}", f"assembly {plan.assembly[:SHORT]}"]
     if not plan.stacks:
         lines.append("nothing to change: what is deployed is what the assembly says")
@@ -110,7 +110,7 @@ def plan_lines(plan: Plan, digest: str) -> list[str]:
 
 
 def bill_lines(cost: Cost) -> list[str]:
-    """What an idle month costs: the sum, then part by part, the dearest first."""
+    """Format the monthly idle cost: the total, then the breakdown, most expensive first."""
     said = (
         f"cost     {cost.after_usd:.0f} USD a month standing still at list price, now "
         f"{cost.before_usd:.0f}, budget {cost.budget_usd:.0f}; {len(cost.by_use)} kinds cost by use"
@@ -129,7 +129,7 @@ def bill_lines(cost: Cost) -> list[str]:
 
 
 def paused_lines(parts: Sequence[CostPart]) -> list[str]:
-    """What a paused environment goes on costing, part by part."""
+    """Format the monthly cost of a paused environment, with its breakdown."""
     left = [part for part in parts if part.paused_usd]
     total = sum(part.paused_usd for part in left)
     lines = [f"what stands still costs {total:.0f} USD a month at list price, in an account"]

@@ -1,1 +1,1 @@
-"""What runs in Lambda: standard library and boto3 alone, one small module a function."""
+"""The Lambda functions, one small module each. They use only the standard library and boto3."""

@@ -1,8 +1,8 @@
-"""Alarms as their senders write them, in the one form that the engine reads off its queue (pure).
+"""Converts incoming alarms to the single format that the engine reads from its queue. No I/O.
 
-That is CloudWatch's own, with two fields of ours: ``Service`` and ``Fingerprint``
-(``engine.telemetry.adapters.cloudwatch``). What a message says in words is left out, except in
-CloudWatch's own messages, which pass as they are.
+The format is CloudWatch's, plus the fields ``Service`` and ``Fingerprint``
+(``engine.telemetry.adapters.cloudwatch``). Free text is dropped, except in CloudWatch's own
+messages, which pass through unchanged.
 """
 
 import json
@@ -13,11 +13,11 @@ __all__ = ["Unreadable", "alarms_in"]
 
 STATES = ("ALARM", "OK", "INSUFFICIENT_DATA")
 SERVICE_LABELS = ("service", "service_name", "app", "deployment", "container", "job")
-"""Which label of a Prometheus alert names its service: the first of these that there is."""
+"""The labels that can name a Prometheus alert's service. The first one present is used."""
 MAX_ALARMS = 100
-"""Of one message; who sends more is asked to group its alerts."""
+"""Maximum number of alarms in one message. A sender with more must split them into groups."""
 MAX_NAME = 200
-"""Characters of a name; the engine takes no longer one."""
+"""Maximum length of a name in characters, which is the engine's limit."""
 FORMS = (
     'post what Alertmanager, Grafana or CloudWatch send, or {"AlarmName": "checkout is slow", '
     '"NewStateValue": "ALARM" or "OK", "StateChangeTime": "2026-01-31T12:00:00Z", "Service": "checkout"}'
@@ -27,14 +27,14 @@ Alarm = dict[str, object]
 
 
 class Unreadable(ValueError):
-    """What was posted is no alarm; the text says what is wrong with it."""
+    """The posted payload is not a valid alarm. The message describes the problem."""
 
 
 def alarms_in(posted: Mapping[str, object]) -> tuple[list[Alarm], list[str]]:
-    """The alarms in a message, and what is wrong with those of its alarms that are none.
+    """Return the valid alarms in a message, and an error message for each invalid one.
 
     Raises:
-        Unreadable: there is no alarm in it at all.
+        Unreadable: The message contains no valid alarm.
     """
     alerts = posted.get("alerts")
     if not isinstance(alerts, list):
@@ -54,7 +54,7 @@ def alarms_in(posted: Mapping[str, object]) -> tuple[list[Alarm], list[str]]:
 
 
 def _of_alertmanager(alert: object) -> Alarm:
-    """One alert of Alertmanager's webhook, which Grafana sends as well."""
+    """Convert one alert in Alertmanager's webhook format, which Grafana also uses."""
     if not isinstance(alert, Mapping) or not isinstance(alert.get("labels"), Mapping):
         raise Unreadable("has no labels")
     labels: Mapping[str, object] = alert["labels"]
@@ -65,7 +65,7 @@ def _of_alertmanager(alert: object) -> Alarm:
     if status not in ("firing", "resolved"):
         raise Unreadable(f"status is {str(status)[:40]!r} instead of 'firing' or 'resolved'")
     begun = _time(alert.get("startsAt"), "startsAt")
-    # An end before the beginning is Go's way to write that there is none.
+    # Go encodes a missing end time as the zero time, which is before the start.
     ended = _time(alert["endsAt"], "endsAt") if alert.get("endsAt") else begun
     name = _name(labels.get("alertname"), "labels.alertname")
     return {
@@ -78,7 +78,7 @@ def _of_alertmanager(alert: object) -> Alarm:
 
 
 def _of_cloudwatch(posted: Mapping[str, object]) -> Alarm:
-    """An alarm as SNS or EventBridge hand it on, or bare; it is checked and not changed."""
+    """Validate a CloudWatch alarm, bare or from SNS or EventBridge, and return it unchanged."""
     alarm = dict(posted)
     if isinstance(alarm.get("Message"), str):
         try:

@@ -1,6 +1,6 @@
-"""What API Gateway hands to a function, as far as we read it, and what we hand back.
+"""Reads API Gateway events and builds responses.
 
-Everything in it comes from outside: nothing is taken for what it should be without a look.
+Events are untrusted input, so each value is checked before it is used.
 """
 
 import base64
@@ -11,11 +11,14 @@ from typing import Any
 __all__ = ["Event", "body_of", "header", "reply"]
 
 Event = Mapping[str, Any]
-"""JSON from API Gateway, payload format 2.0."""
+"""An API Gateway event as JSON, in payload format 2.0."""
 
 
 def header(event: Event, name: str) -> str:
-    """A header's value; empty when there is none. Names come in any case."""
+    """Return the value of the header with the lower-case ``name``, or ``""``.
+
+    Matching ignores case.
+    """
     headers = event.get("headers")
     if not isinstance(headers, Mapping):
         return ""
@@ -23,7 +26,7 @@ def header(event: Event, name: str) -> str:
 
 
 def body_of(event: Event, limit: int) -> bytes | None:
-    """The body's bytes; None when it is longer than ``limit`` or is none."""
+    """Return the request body, or None if it is missing, invalid or longer than ``limit`` bytes."""
     text = event.get("body")
     if not isinstance(text, str) or len(text) > 2 * limit + 4:
         return None
@@ -38,7 +41,7 @@ def body_of(event: Event, limit: int) -> bytes | None:
 
 
 def reply(status: int, body: Mapping[str, object]) -> dict[str, object]:
-    """An answer in JSON that nothing between us and the asker keeps."""
+    """Return a JSON response that must not be cached."""
     return {
         "statusCode": status,
         "headers": {"content-type": "application/json", "cache-control": "no-store"},

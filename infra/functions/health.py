@@ -1,7 +1,7 @@
-"""``GET /v1/health``: what is deployed, and whether the ground it stands on answers.
+"""``GET /v1/health``: reports the deployed build and whether its dependencies respond.
 
-200 only when everything was asked and answered; what was asked, how long it took and what it said
-stands in the body, so that "degraded" is never all that one learns.
+The status is 200 only if all checks pass. The body has each check's latency and evidence, so a
+"degraded" status always comes with its reason.
 """
 
 import json
@@ -17,7 +17,7 @@ __all__ = ["handler"]
 
 
 def handler(_event: Event, _context: object) -> dict[str, object]:
-    """Answer for the whole environment."""
+    """Run the checks and return the health of the whole environment."""
     checks = {
         "ledger": _checked(_ledger),
         "state": _checked(_state),
@@ -32,17 +32,17 @@ def handler(_event: Event, _context: object) -> dict[str, object]:
         "build": os.environ["BUILD"],
         "checks": checks,
     }
-    # A metric filter counts the degraded ones, for the alarm that rolls a deployment back.
+    # A metric filter counts the degraded lines for the alarm that triggers a rollback.
     sys.stdout.write(json.dumps({"event": "health", **answer}) + "\n")
     return reply(200 if well else 503, answer)
 
 
 def _checked(check: Callable[[], str]) -> dict[str, object]:
-    """What ``check`` found, and how long it took; whatever went wrong is its evidence."""
+    """Run ``check`` and return its result and latency. An exception becomes the evidence."""
     began = time.perf_counter()
     try:
         ok, evidence = True, check()
-    except Exception as error:  # the function reports, whatever it is
+    except Exception as error:  # report any error instead of failing
         ok, evidence = False, f"{type(error).__name__}: {error}"
     return {
         "ok": ok,
@@ -52,9 +52,9 @@ def _checked(check: Callable[[], str]) -> dict[str, object]:
 
 
 def _ledger() -> str:
-    """Whether the ledger's table can be read."""
+    """Check that the ledger table is readable."""
     table = os.environ["LEDGER_TABLE"]
-    # A key that no cluster has: the answer proves the table and our right to read it.
+    # No cluster uses this key. Any response shows that the table exists and may be read.
     answer = dynamodb().get_item(
         TableName=table,
         Key={"pk": {"S": "health"}, "sk": {"S": "health"}},
@@ -64,17 +64,17 @@ def _ledger() -> str:
 
 
 def _state() -> str:
-    """Whether the table of what is true for a while can be read."""
+    """Check that the state table, which holds short-lived data, is readable."""
     table = os.environ["STATE_TABLE"]
     dynamodb().get_item(TableName=table, Key={"key": {"S": "health"}}, ConsistentRead=True)
     return f"{table} answered"
 
 
 def _engine() -> str:
-    """When the engine was last heard of.
+    """Report the age of the engine's last heartbeat.
 
-    That it is silent is said, and is no failure: a deployment asks before its engine has begun. The
-    alarm on a missing quorum wakes people.
+    A missing heartbeat is not a failure, because a deployment checks health before its engine has
+    started. The missing-quorum alarm pages people instead.
     """
     at_ms = last_heartbeat_ms()
     if at_ms is None:

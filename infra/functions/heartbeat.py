@@ -1,4 +1,4 @@
-"""The engine's sign of life, which it writes itself (``engine.aws.metrics_publisher``)."""
+"""Reads the heartbeat that the engine writes (``engine.aws.metrics_publisher``)."""
 
 import os
 from functools import cache
@@ -11,14 +11,14 @@ KEY = {"key": {"S": "heartbeat/engine"}}
 
 @cache
 def dynamodb() -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
-    """A client for each life of a function: to make one takes longer than to ask."""
+    """Return a DynamoDB client, cached because creating one takes longer than a request."""
     import boto3
 
     return boto3.client("dynamodb")
 
 
 def last_heartbeat_ms() -> int | None:
-    """When the engine was last there, in Unix milliseconds; None before the first time."""
+    """Return the time of the engine's last heartbeat in Unix milliseconds, or None if there is none."""
     item = (
         dynamodb()
         .get_item(TableName=os.environ["STATE_TABLE"], Key=KEY, ConsistentRead=True)

@@ -1,7 +1,7 @@
-"""The WebSocket API: a screen connects with its token, and asks how things stand.
+"""The WebSocket API, where a UI client connects with its token and queries the current state.
 
-Connections are kept in the state table with an expiry, so that one whose farewell was lost is
-forgotten all the same.
+Connections are stored in the state table with a TTL, so they are removed even if the disconnect
+event is lost.
 """
 
 import json
@@ -15,12 +15,12 @@ from infra.functions.secret import is_token
 __all__ = ["handler"]
 
 CONNECTION_S = 2 * 3600
-"""API Gateway ends every connection after two hours."""
+"""API Gateway closes every connection after two hours."""
 MAX_MESSAGE = 4096
 
 
 def handler(event: Event, _context: object) -> dict[str, object]:
-    """Do what the route says."""
+    """Handle a WebSocket connect, disconnect or message event."""
     request = event.get("requestContext", {})
     identity, route = str(request.get("connectionId", "")), str(request.get("routeKey", ""))
     match route:
@@ -40,7 +40,7 @@ def handler(event: Event, _context: object) -> dict[str, object]:
 
 
 def _answer(text: object) -> dict[str, object]:
-    """What the screen asked for: ``{"ask": "ping", "id": …}`` or ``{"ask": "state", "id": …}``."""
+    """Return the reply to ``{"ask": "ping", "id": …}`` or ``{"ask": "state", "id": …}``."""
     try:
         asked = json.loads(text) if isinstance(text, str) and len(text) <= MAX_MESSAGE else None
     except (ValueError, RecursionError):
@@ -58,7 +58,7 @@ def _answer(text: object) -> dict[str, object]:
 
 
 def _engine() -> dict[str, str] | None:
-    """The engine's last heartbeat; None before the first."""
+    """Return the engine's last heartbeat, or None if there is none."""
     at_ms = last_heartbeat_ms()
     return None if at_ms is None else {"at_ms": str(at_ms)}
 

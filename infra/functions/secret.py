@@ -1,4 +1,4 @@
-"""A secret that the other side shows or signs with, read once for each life of a function."""
+"""Authenticates requests with a shared secret, which is read once per Lambda instance."""
 
 import hashlib
 import hmac
@@ -8,7 +8,7 @@ from functools import cache
 __all__ = ["is_signed", "is_token", "signature"]
 
 MAX_AGE_S = 300
-"""A signed request that is older was recorded by somebody, and is refused."""
+"""Maximum age of a signed request. An older one is rejected as a replay."""
 
 
 @cache
@@ -20,12 +20,12 @@ def _secret() -> bytes:
 
 
 def signature(secret: bytes, sent_at_s: int, body: bytes) -> str:
-    """HMAC-SHA256 (RFC 2104) over the time and the body, in hexadecimal."""
+    """Return the hexadecimal HMAC-SHA256 (RFC 2104) of the timestamp and the body."""
     return hmac.new(secret, b"%d." % sent_at_s + body, hashlib.sha256).hexdigest()
 
 
 def is_signed(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
-    """Whether ``shown`` is the signature of ``body`` at a time that is not long ago."""
+    """Check whether ``shown`` is a valid signature of ``body`` with a recent timestamp."""
     if not (sent_at.isascii() and sent_at.isdecimal() and len(sent_at) <= 12):
         return False
     if abs(now_s - int(sent_at)) > MAX_AGE_S:
@@ -34,6 +34,6 @@ def is_signed(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
 
 
 def is_token(shown: str) -> bool:
-    """Whether ``shown`` is the header ``Bearer`` with our secret."""
+    """Check whether the header value ``shown`` is ``Bearer`` followed by the secret."""
     kind, _, token = shown.partition(" ")
     return kind == "Bearer" and hmac.compare_digest(_secret(), token.encode())

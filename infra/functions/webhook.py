@@ -1,7 +1,8 @@
-"""``POST /v1/alarms``: an alarm of a system that is not CloudWatch, signed by whoever sends it.
+"""``POST /v1/alarms``: receives signed alarms from systems other than CloudWatch.
 
-Headers: ``x-sent-at`` (seconds since 1970) and ``x-signature`` (see ``infra.functions.secret``). The
-body is what Alertmanager, Grafana or CloudWatch send, or the plain form that a refusal describes.
+The required headers are ``x-sent-at`` (Unix seconds) and ``x-signature`` (see
+``infra.functions.secret``). The body is in the format of Alertmanager, Grafana or CloudWatch, or in
+the simple format that the error response describes.
 """
 
 import json
@@ -15,11 +16,11 @@ from infra.functions.secret import is_signed
 __all__ = ["handler"]
 
 MAX_BODY = 128 * 1024
-"""SNS takes 256 KiB, and JSON inside JSON grows."""
+"""Maximum body size. SNS accepts 256 KiB, and JSON grows when it is nested in JSON."""
 
 
 def handler(event: Event, _context: object) -> dict[str, object]:
-    """Pass one alarm on, or say why not."""
+    """Validate a request and publish its alarms to SNS, or return an error response."""
     body = body_of(event, MAX_BODY)
     if body is None:
         return reply(413, {"error": f"the body is missing or longer than {MAX_BODY} bytes"})
@@ -40,7 +41,8 @@ def handler(event: Event, _context: object) -> dict[str, object]:
     import boto3
 
     sns, topic = boto3.client("sns"), os.environ["ALARM_TOPIC"]
-    # One message an alarm. If one cannot be sent the sender is told to come again: twice says no more than once.
+    # Publish one message per alarm. If one fails, the sender retries the request. Duplicates are
+    # harmless.
     sent = [
         sns.publish(TopicArn=topic, Message=json.dumps(each, separators=(",", ":")))["MessageId"]
         for each in alarms

@@ -1,6 +1,6 @@
-"""Starts, finds and ends the emulator of AWS (``lab.aws_emulator``), a process of its own on loopback.
+"""Starts, finds and stops the AWS emulator (``lab.aws_emulator``), a separate process on loopback.
 
-``LocalAws`` is all that the rest of the program needs of it::
+Most code needs only ``LocalAws``::
 
     async with LocalAws(folder) as local:
         subprocess.run([...], env={**os.environ, **local.environment()})

@@ -1,4 +1,4 @@
-"""Starting the emulator's process, and waiting until it is really ours that answers."""
+"""Starts the emulator process and waits until that same process responds on its port."""
 
 import contextlib
 import os
@@ -20,17 +20,17 @@ from infra.localaws.gate import new_token
 __all__ = ["LOG", "Birth", "LocalAwsFailed"]
 
 READY_WITHIN_S = 60.0
-"""A start takes a second on an idle machine (measured 0.8-1.1 s)."""
+"""Startup timeout. Startup takes about a second on an idle machine (measured 0.8-1.1 s)."""
 LOG = "emulator.log"
 REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 class LocalAwsFailed(Exception):
-    """The emulator did not come up; the message names its log."""
+    """The emulator did not start. The message points to its log."""
 
 
 class _Health(msgspec.Struct):
-    """What we read of the emulator's health page."""
+    """The field that is read from the emulator's health endpoint."""
 
     edition: str = ""
 
@@ -48,11 +48,11 @@ class Birth:
     folder: Path
     port: int
     name: str
-    """What the health page gives back: another one that took the port is not ours."""
+    """A unique ID that the health endpoint echoes, to detect another process on the port."""
 
     @classmethod
     def of(cls, folder: Path) -> "Birth":
-        """An attempt in ``folder``, which is made and gets a new token, on a port that is free now."""
+        """Prepare a launch: create the directory ``folder``, write a new token and pick a free port."""
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         new_token(folder)
         return cls(folder, _free_port(), uuid.uuid4().hex)
@@ -63,7 +63,7 @@ class Birth:
         return [sys.executable, "-m", module, str(self.folder), str(self.port), self.name]
 
     def tied(self) -> subprocess.Popen[bytes]:
-        """Start it as a child that dies with us."""
+        """Start the emulator as a child process that exits with this one."""
         with (self.folder / LOG).open("ab") as output:
             return subprocess.Popen(
                 self._argv,
@@ -76,7 +76,7 @@ class Birth:
             )
 
     def kept(self) -> int:
-        """Start it as nobody's child and return its process id."""
+        """Start the emulator as a detached process and return its process ID."""
         with (self.folder / LOG).open("ab") as output:
             answer = subprocess.Popen(
                 [*self._argv, "keep"],
@@ -93,13 +93,13 @@ class Birth:
         return pid
 
     def ready(self, lives: Callable[[], bool]) -> bool:
-        """Wait until it answers (True) or has ended (False).
+        """Wait until the emulator responds (True) or exits (False).
 
         Raises:
-            LocalAwsFailed: it does neither in time.
+            LocalAwsFailed: Neither happened in time.
         """
         deadline = time.monotonic() + READY_WITHIN_S
-        # Its own event loop, in its own process: there is nothing to wait on but its answer.
+        # The emulator is a separate process with no readiness signal, so poll its health endpoint.
         while lives():
             if self._answers():
                 return True

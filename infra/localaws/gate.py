@@ -1,8 +1,8 @@
-"""Who may ask the emulator: whoever knows the session's token, and no web page.
+"""Access control for the emulator: requests need the session token, and browsers are rejected.
 
-The emulator runs commands as whoever started it, and believes every signature. Its port is open to each
-user of this machine, and to each page in a browser here. So requests carry a token, where every client of
-AWS has a place for one: boto3, the CDK and the command line send ``AWS_SESSION_TOKEN`` with each request.
+The emulator runs commands as the user who started it and does not verify signatures. Every local
+user and every page in a local browser can reach its port. The token is passed as
+``AWS_SESSION_TOKEN``, which boto3, the CDK and the AWS CLI send with each request.
 """
 
 import hmac
@@ -20,12 +20,18 @@ from engine.stream.access import Listen
 __all__ = ["HEADER", "Asked", "guarded", "new_token", "objection_to", "token_of"]
 
 HEADER = "x-amz-security-token"
-"""Carries the token, also as a parameter of a signed address."""
+"""The header that carries the token. Presigned URLs carry it as a query parameter."""
 HEALTH = "/_ministack/health"
-"""Says whose emulator it is to who has just started it, and nothing that would help anybody else."""
+"""Path of the unauthenticated health endpoint.
+
+It only identifies the emulator to the process that started it.
+"""
 TOKEN_FILE = "session-token"  # noqa: S105 - a file's name
 LOCAL_NAMES = ".localhost"
-"""Ends names that browsers and resolvers keep on this machine (RFC 6761, 6.3): those of the emulator's APIs."""
+"""Suffix of the emulator's API host names.
+
+Browsers and resolvers keep it on this machine (RFC 6761, 6.3).
+"""
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
@@ -36,14 +42,14 @@ Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
 def new_token(folder: Path) -> str:
-    """A token for the emulator that begins in ``folder``, and for who may read its owner's files."""
+    """Create and return a token for the emulator in ``folder``, stored in a file only its owner reads."""
     token = secrets.token_urlsafe(32)
     replace_file(folder / TOKEN_FILE, token, mode=0o600)
     return token
 
 
 def token_of(folder: Path) -> str:
-    """The token of the emulator in ``folder``; empty for one that an older release has started."""
+    """Return the token of the emulator in ``folder``, or ``""`` if an older release started it."""
     try:
         return (folder / TOKEN_FILE).read_text(encoding="ascii")
     except FileNotFoundError:
@@ -52,17 +58,17 @@ def token_of(folder: Path) -> str:
 
 @dataclass(frozen=True)
 class Asked:
-    """What of a request decides whether it is answered."""
+    """The parts of a request that the access check uses."""
 
     method: str
     path: str
     query: str
     headers: Mapping[str, Sequence[str]]
-    """By lower-case name."""
+    """The header values, by lower-case name."""
 
 
 def objection_to(asked: Asked, token: str) -> str:
-    """Why the emulator does not answer; empty where it does."""
+    """Return why the emulator must reject a request, or ``""`` if the request is allowed."""
     hosts = asked.headers.get("host", ())
     if len(hosts) != 1 or not _is_ours(hosts[0]):
         return "this emulator does not answer to that host name"
@@ -72,11 +78,11 @@ def objection_to(asked: Asked, token: str) -> str:
         return ""
     shown = (
         *asked.headers.get(HEADER, ()),
-        # So a task shows it, where it asks for the credentials of its role.
+        # An ECS task sends the token in this header when it requests its role's credentials.
         *asked.headers.get("authorization", ()),
         *parse_qs(asked.query).get("X-Amz-Security-Token", ()),
     )
-    # All are compared: how long it takes tells nothing.
+    # Compare all candidates, so that the timing reveals nothing.
     known = [hmac.compare_digest(it.encode(errors="replace"), token.encode()) for it in shown]
     if not token or not any(known):
         return "AWS_SESSION_TOKEN is missing or not that of this emulator"
@@ -89,7 +95,7 @@ def _is_ours(host: str) -> bool:
 
 
 def guarded(application: Application, token: str) -> Application:
-    """``application``, for those alone who may ask it."""
+    """Wrap an ASGI ``application`` so that it receives only authorised requests."""
 
     async def guard(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
@@ -117,7 +123,7 @@ def _asked(scope: Scope) -> Asked:
 
 
 async def _refuse(send: Send, why: str, *, json_is_spoken: bool) -> None:
-    """Say no in the protocol that the client speaks, so that it can show why."""
+    """Send AccessDenied as JSON or XML, whichever the client uses, so that it can show the reason."""
     if json_is_spoken:
         media, text = b"application/json", json.dumps({"__type": "AccessDenied", "message": why})
     else:

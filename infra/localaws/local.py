@@ -1,8 +1,8 @@
-"""The emulator as a process of ours: started, waited for, found again, and ended for certain.
+"""Manages the emulator process: starts it, waits for it, finds it again and stops it.
 
-Two ways of life. ``LocalAws`` ends with its block and dies with its parent: for tests. An emulator
-from ``start_local_aws`` outlives the command that started it, is found again by its folder, and ends
-with ``end_local_aws``: for ``main.py deploy``.
+There are two modes. ``LocalAws``, for tests, stops at the end of its context or when its parent
+dies. ``start_local_aws``, for ``main.py deploy``, starts an emulator that outlives the command.
+That one is found by its directory and stopped with ``end_local_aws``.
 """
 
 import asyncio
@@ -36,24 +36,30 @@ __all__ = [
 
 REGION = "us-east-1"
 STOP_GRACE_S = 3.0
-"""Ministack does not end by itself once a Lambda has run (measured): ask, wait, then kill."""
+"""Time between SIGTERM and SIGKILL.
+
+Ministack does not exit by itself once a Lambda has run (measured).
+"""
 RECORD = "emulator.json"
 START_TRIES = 3
-"""The port is free when it is chosen, and may be taken a moment later."""
+"""Number of start attempts, because another process can take the port just after it is chosen."""
 
 
 class _Record(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a folder says about the emulator that lives in it."""
+    """The process record of a detached emulator, stored in its directory."""
 
     pid: int
     started: int
-    """Clock ticks after boot: with the pid, it names one process for ever."""
+    """The start time in clock ticks since boot.
+
+    Together with the PID, it identifies the process uniquely.
+    """
     port: int
 
 
 @dataclass(frozen=True)
 class Running:
-    """An emulator that answers."""
+    """A running emulator that accepts requests."""
 
     folder: Path
     pid: int
@@ -61,44 +67,45 @@ class Running:
 
     @property
     def endpoint(self) -> str:
-        """Its address."""
+        """The emulator's base URL."""
         return f"http://127.0.0.1:{self.port}"
 
     @property
     def log_file(self) -> Path:
-        """What it wrote."""
+        """Path of the emulator's log."""
         return self.folder / LOG
 
     @property
     def token(self) -> str:
-        """What each request must carry."""
+        """The session token that every request must carry."""
         return token_of(self.folder)
 
     def environment(self) -> dict[str, str]:
-        """What boto3, the CDK and a Lambda need in their environment to talk to it alone."""
+        """Return the environment variables that point boto3, the CDK and Lambdas only at this emulator."""
         return {
             "AWS_ENDPOINT_URL": self.endpoint,
-            # The CDK hands templates to CloudFormation by address; without this it names real S3.
+            # The CDK passes templates to CloudFormation by URL. Without this, the URL points at
+            # real S3.
             "AWS_ENDPOINT_URL_S3_FOR_CLOUDFORMATION": self.endpoint,
-            # The emulator takes twelve digits as the account.
+            # The emulator uses a twelve-digit access key as the account ID.
             "AWS_ACCESS_KEY_ID": LOCAL_ACCOUNT,
             "AWS_SECRET_ACCESS_KEY": "local",
             "AWS_SESSION_TOKEN": self.token,
             "AWS_REGION": REGION,
             "AWS_DEFAULT_REGION": REGION,
             "AWS_EC2_METADATA_DISABLED": "true",
-            # No profile of this machine's owner takes part.
+            # Ignore the user's own AWS profiles.
             "AWS_CONFIG_FILE": os.devnull,
             "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
             "CDK_DISABLE_CLI_TELEMETRY": "true",
-            # The library's own look at each template takes half of a synthesis; our tests let it look at these
-            # very templates, and for an account it looks at every one.
+            # The CDK's template validation takes half of the synthesis time. The tests validate
+            # these same templates, and deployments to a real account always do.
             "CDK_VALIDATION": "false",
             "JSII_NODE": str(node()),
         }
 
     def client(self, service: str) -> AwsClient:
-        """A boto3 client of ``service`` that talks to this emulator."""
+        """Return a boto3 client for ``service`` that is connected to this emulator."""
         import boto3
 
         return boto3.Session().client(
@@ -112,21 +119,21 @@ class Running:
 
 
 class LocalAws:
-    """An emulator for as long as a block lasts.
+    """Context manager that runs an emulator for the duration of a block.
 
-    It dies with the process that started it, so enter the block from the main thread.
+    The emulator exits with its parent process, so enter the context from the main thread.
     """
 
     def __init__(self, folder: Path) -> None:
-        """``folder`` holds its files, buckets and volumes; it is made."""
+        """Keep the emulator's files, buckets and volumes in ``folder``, which is created if needed."""
         self._folder = folder
         self._process: subprocess.Popen[bytes] | None = None
 
     async def __aenter__(self) -> Running:
-        """Start it and wait until it answers.
+        """Start the emulator and wait until it responds.
 
         Raises:
-            LocalAwsFailed: it did not come up.
+            LocalAwsFailed: The emulator did not start.
         """
         for _ in range(START_TRIES):
             birth = Birth.of(self._folder)
@@ -146,16 +153,16 @@ class LocalAws:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        """End it, and with it every task it runs."""
+        """Stop the emulator and all of its tasks."""
         if self._process is not None:
             await asyncio.to_thread(_end, self._process)
 
 
 def start_local_aws(folder: Path) -> Running:
-    """The emulator that lives in ``folder``, started if it does not run; it outlives this process.
+    """Return the emulator in ``folder``, starting it if needed. It outlives this process.
 
     Raises:
-        LocalAwsFailed: it did not come up.
+        LocalAwsFailed: The emulator did not start.
     """
     found = find_local_aws(folder)
     if found is not None:
@@ -180,7 +187,7 @@ def start_local_aws(folder: Path) -> Running:
 
 
 def find_local_aws(folder: Path) -> Running | None:
-    """The emulator that ``start_local_aws`` started in ``folder``, or None when none runs there."""
+    """Return the emulator that ``start_local_aws`` started in ``folder``, or None if it is not running."""
     record = _record(folder)
     if record is None or not _lives(record):
         return None
@@ -188,7 +195,7 @@ def find_local_aws(folder: Path) -> Running | None:
 
 
 def end_local_aws(folder: Path) -> bool:
-    """End the emulator of ``folder`` with every task it runs; False when none ran."""
+    """Stop the emulator in ``folder`` and all of its tasks. Return False if it was not running."""
     record = _record(folder)
     if record is None:
         return False
@@ -199,7 +206,7 @@ def end_local_aws(folder: Path) -> bool:
         while time.monotonic() < deadline and _lives(record):
             time.sleep(0.05)
         _signal(record, signal.SIGKILL)
-        # Its Lambdas end by themselves once nobody is left to speak to: a moment later.
+        # Its Lambda processes exit by themselves shortly after the emulator does.
         while time.monotonic() < deadline + STOP_GRACE_S and _works_in(folder):
             time.sleep(0.05)
     (folder / RECORD).unlink(missing_ok=True)
@@ -207,7 +214,7 @@ def end_local_aws(folder: Path) -> bool:
 
 
 def _works_in(folder: Path) -> bool:
-    """Whether a process runs a file of ``folder``, as the emulator's Lambdas do."""
+    """Check whether any process runs a file from ``folder``, as the emulator's Lambdas do."""
     inside = f"\0{folder}/".encode()
     for command in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
@@ -217,7 +224,7 @@ def _works_in(folder: Path) -> bool:
 
 
 def _record(folder: Path) -> _Record | None:
-    """What ``folder`` says; None when it says nothing that can be read."""
+    """Read the emulator record in ``folder``. Return None if it is missing or invalid."""
     try:
         return msgspec.json.decode((folder / RECORD).read_bytes(), type=_Record)
     except (OSError, msgspec.DecodeError):
@@ -225,7 +232,7 @@ def _record(folder: Path) -> _Record | None:
 
 
 def _started(pid: int) -> int | None:
-    """When the process ``pid`` began, in clock ticks after boot; None when it is not running."""
+    """Return a process's start time in clock ticks since boot, or None if it is not running."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
@@ -238,7 +245,7 @@ def _lives(record: _Record) -> bool:
 
 
 def _signal(record: _Record, number: signal.Signals) -> None:
-    """Signal the recorded process, and no other that has its number by now."""
+    """Send a signal to the recorded process, but not to another process that has reused its PID."""
     if _lives(record):
         with contextlib.suppress(ProcessLookupError):
             os.kill(record.pid, number)
@@ -249,7 +256,7 @@ def _runs(process: subprocess.Popen[bytes]) -> bool:
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:
-    """Ask, wait, then kill."""
+    """Send SIGTERM, wait for the grace period, then send SIGKILL."""
     process.terminate()
     try:
         process.wait(STOP_GRACE_S)

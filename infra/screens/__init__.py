@@ -1,1 +1,1 @@
-"""Screens of a person's machine on an engine that runs in an account."""
+"""Connects UI clients on a user's machine to an engine that runs in an AWS account."""

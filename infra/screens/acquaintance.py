@@ -1,8 +1,9 @@
-"""Who a person is at a deployed engine, and how he knows that it is that one.
+"""Establishes the user's identity at a deployed engine, and the engine's identity for the user.
 
-His key is made here and stays. Its public half stands in ``accounts.toml`` when the swarm is founded, or
-somebody invites him later. The engine says in its heartbeat which certificate it has: only who may read
-the account's table learns it, and nothing is told to any other engine.
+The user's key is created locally and never leaves the machine. Its public key is either in
+``accounts.toml`` when the swarm is bootstrapped, or is added later by invitation. The engine
+publishes its certificate in its heartbeat, which only users who may read the account's state table
+can see. Nothing is sent to an engine with another certificate.
 """
 
 import time
@@ -23,32 +24,32 @@ from infra.own_key import own_entry
 __all__ = ["Heard", "NotThere", "acquaint", "before_founding", "hear", "port_of"]
 
 SILENT_S = 60.0
-"""As for the health page: an engine that lives says so every fifteen seconds."""
+"""Maximum heartbeat age, the same as in the health check. A live engine sends one every 15 s."""
 FIRST_PORT = 8710
 
 
 class NotThere(CloudFailed):
-    """No engine was ever heard of."""
+    """Nothing is deployed, or no engine has ever sent a heartbeat."""
 
 
 class Heard(NamedTuple):
-    """What an engine says of itself."""
+    """The cluster ID and TLS certificate that an engine publishes in its heartbeat."""
 
     cluster: Digest
     certificate: str
 
 
 def port_of(place: Environment) -> int:
-    """Where the tunnel to ``place`` ends on this machine: always there, so that it can be remembered."""
+    """Return the local port of the tunnel to ``place``. It is fixed, so that it can be saved."""
     return FIRST_PORT + NAMES.index(place.name)
 
 
 def hear(cloud: Cloud, place: Environment) -> Heard:
-    """What the engine of ``place`` has said last.
+    """Read the engine's identity from its latest heartbeat.
 
     Raises:
-        NotThere: nothing is deployed.
-        CloudFailed: it is silent, or an older one.
+        NotThere: Nothing is deployed.
+        CloudFailed: The heartbeat is stale, or the build is too old to accept UI clients.
     """
     names = Names(place)
     try:
@@ -77,10 +78,10 @@ def hear(cloud: Cloud, place: Environment) -> Heard:
 
 
 def acquaint(place: Environment, heard: Heard, engines: Engines) -> None:
-    """Remember the engine of ``place`` under its prefix, by which commands ask for it from now on.
+    """Save the engine of ``place`` under the environment's prefix, for later use with ``--connect``.
 
     Raises:
-        Malformed: nobody there knows this user's key; says what he can do.
+        Malformed: The swarm does not have this user's key. The message explains how to add it.
     """
     name, url = Names(place).prefix, f"wss://127.0.0.1:{port_of(place)}"
     before = engines.read(name) if name in engines.names() else None
@@ -91,7 +92,7 @@ def acquaint(place: Environment, heard: Heard, engines: Engines) -> None:
 
 
 def _person(place: Environment, engines: Engines) -> AuthorId:
-    """By which name this user was there when the swarm of ``place`` was founded."""
+    """Return the name under which this user was an operator when the swarm was bootstrapped."""
     user, key = own_entry(place, engines)
     for name, known in place.owner.operators.items():
         if known == key:
@@ -111,7 +112,7 @@ def _person(place: Environment, engines: Engines) -> AuthorId:
 
 
 def before_founding(place: Environment, engines: Engines) -> str:
-    """What this user does so that he commands ``place`` from the founding on; empty where he will."""
+    """Explain how this user can become an initial operator, or return ``""`` if already one."""
     user, key = own_entry(place, engines)
     if place.emulated or key in place.owner.operators.values():
         return ""

@@ -1,7 +1,7 @@
-"""A port of this machine that leads to a deployed engine, for as long as a block lasts.
+"""A temporary tunnel from a local port to a deployed engine.
 
-A task starts for it and ends with it. On AWS, Systems Manager forwards the port through that task; on the
-emulator, whose tasks are processes of this machine, the task forwards it itself.
+An ECS task runs for the lifetime of the tunnel. On AWS, Systems Manager forwards the port through
+that task. In the emulator, tasks are local processes, so the task forwards the port itself.
 """
 
 import contextlib
@@ -43,7 +43,10 @@ PLUGIN_PAGE = (
     "session-manager-working-with-install-plugin.html"
 )
 ANSWER = "AWS_SSM_START_SESSION_RESPONSE"
-"""The variable in which the plugin takes what opens the session: in an argument, every user would see it."""
+"""The environment variable that passes the session token to the plugin.
+
+In an argument, every local user could see it.
+"""
 LAST_WITHOUT_VARIABLE = (1, 2, 497, 0)
 OLDEST_SUPPORTED = (1, 2, 764, 0)
 """The oldest plugin that AWS supports (Systems Manager user guide, plugin version history)."""
@@ -53,25 +56,28 @@ MAX_FAILED_PROBES = 3
 """After this many in a row the session is dead. The plugin keeps running if it cannot resume one."""
 HERE = "127.0.0.1"
 STARTS_WITHIN_S = 300.0
-"""A task takes half a minute, and longer where its image was never fetched."""
+"""Timeout for the task to start. It takes about 30 s, or longer on the first image pull."""
 OPENS_WITHIN_S = 60.0
 AGAIN_S = 2.0
-"""Between two sessions: one ends after a time, or with the network, and screens come back by themselves."""
+"""Delay before a new session.
+
+Sessions end on timeouts or network loss, and UI clients reconnect by themselves.
+"""
 MOST_IN_VAIN = 5
-"""Sessions in a row that did not begin: then the task is gone."""
+"""After this many sessions in a row fail to start, the task is assumed to be gone."""
 GONE = ("ClusterNotFoundException", "InvalidParameterException")
-"""What ECS says when it is to end a task that it has forgotten."""
+"""The errors that ECS returns when asked to stop a task that no longer exists."""
 
 
 class Way(NamedTuple):
-    """Where the task of a tunnel belongs, as its stack says."""
+    """The subnet and security group for a tunnel task, from the Tunnel stack's outputs."""
 
     subnet: str
     group: str
 
 
 def run_task(names: Names, way: Way, port: int) -> dict[str, Any]:
-    """What ECS is asked for, so that ``port`` of this machine can lead to the engine (pure)."""
+    """Return the ECS ``RunTask`` parameters for a tunnel on the local ``port``. No I/O."""
     asked: dict[str, Any] = {
         "cluster": names.tunnel,
         "taskDefinition": names.tunnel,
@@ -86,14 +92,17 @@ def run_task(names: Names, way: Way, port: int) -> dict[str, Any]:
         },
     }
     if names.environment.emulated:
-        # There the task does itself what Systems Manager does on AWS.
+        # In the emulator, the task does the forwarding that Systems Manager does on AWS.
         command = [f"{HERE}:{port}", f"{names.host('engine')}:{STREAM_PORT}"]
         asked["overrides"] = {"containerOverrides": [{"name": "tunnel", "command": command}]}
     return asked
 
 
 def session_through(task: str, runtime: str, names: Names, port: int) -> dict[str, Any]:
-    """What Systems Manager is asked for: ``port`` of this machine, forwarded through a task (pure)."""
+    """Return the ``StartSession`` parameters that forward the local ``port`` through a task.
+
+    No I/O.
+    """
     return {
         "Target": f"ecs:{names.tunnel}_{task}_{runtime}",
         "DocumentName": FORWARDING,
@@ -106,10 +115,10 @@ def session_through(task: str, runtime: str, names: Names, port: int) -> dict[st
 
 
 def find_way(cloud: Cloud, names: Names) -> Way:
-    """Where the tunnel of an environment is.
+    """Return the subnet and security group of an environment's tunnel.
 
     Raises:
-        CloudFailed: the account cannot be asked, or what is deployed there has none.
+        CloudFailed: AWS cannot be queried, or the deployment has no tunnel.
     """
     found = cloud.outputs([names.stack("Tunnel")])
     if "TunnelGroup" not in found:
@@ -120,10 +129,10 @@ def find_way(cloud: Cloud, names: Names) -> Way:
 
 
 def require_plugin() -> None:
-    """Refuse before anything starts where what forwards the port is missing, or too old.
+    """Check that a supported version of the Session Manager plugin is installed.
 
     Raises:
-        CloudFailed: it is; says how to get it.
+        CloudFailed: The plugin is missing or too old. The message says where to get it.
     """
     if shutil.which(PLUGIN) is None:
         raise CloudFailed(f"{PLUGIN} is not on this machine; AWS has it for yours: {PLUGIN_PAGE}")
@@ -133,7 +142,7 @@ def require_plugin() -> None:
         ).stdout.strip()
         version = tuple(map(int, said.split(".")))
     except (OSError, ValueError, subprocess.TimeoutExpired):
-        return  # One that does not say which it is: the session will show.
+        return  # The version is unknown. Starting a session shows whether the plugin works.
     if version < OLDEST_SUPPORTED:
         raise CloudFailed(f"{PLUGIN} {said} is too old; AWS has a newer one: {PLUGIN_PAGE}")
 
@@ -142,17 +151,17 @@ def require_plugin() -> None:
 def tunnel(
     cloud: Cloud, names: Names, port: int, log: Path, tell: Callable[[str], None]
 ) -> Generator[None]:
-    """Let ``port`` of this machine lead to the engine's stream until the block is left.
+    """Forward the local ``port`` to the engine's state stream inside the context.
 
     Args:
-        cloud: whose engine.
-        names: what things are called there.
-        port: a free one.
-        log: a file for what the plugin says.
-        tell: hears each step in words.
+        cloud: The client for the engine's AWS account.
+        names: The environment's resource names.
+        port: A free local port.
+        log: The file for the plugin's output.
+        tell: Called with a message for each step.
 
     Raises:
-        CloudFailed: it does not come up; says why.
+        CloudFailed: The tunnel could not be opened. The message gives the reason.
     """
     way = find_way(cloud, names)
     ecs = cloud.client("ecs")
@@ -180,10 +189,10 @@ def tunnel(
 
 @contextmanager
 def _noted(note: Path, names: Names) -> Generator[Path]:
-    """A file for the task's name, so that the next tunnel ends one whose command was killed.
+    """Lock and yield the file with the task's ARN, which lets a later tunnel stop an orphaned task.
 
     Raises:
-        CloudFailed: another command has it, and its tunnel is not open yet.
+        CloudFailed: Another command holds the lock and its tunnel is not open yet.
     """
     with note.open("ab") as held:
         try:
@@ -198,7 +207,7 @@ def _noted(note: Path, names: Names) -> Generator[Path]:
 
 @contextmanager
 def _undisturbed() -> Generator[None]:
-    """Have a wish to end wait: a task whose name is not known yet could not be ended."""
+    """Defer termination signals, because a task cannot be stopped until its ARN is known."""
     came: list[int] = []
     before = {
         it: signal.signal(it, lambda number, _: came.append(number))
@@ -224,7 +233,7 @@ def _started(ecs: AwsClient, asked: dict[str, Any]) -> str:
 
 
 def _end(ecs: AwsClient, names: Names, note: Path, tell: Callable[[str], None], which: str) -> None:
-    """End the task that ``note`` names, if it names one."""
+    """Stop the task whose ARN is in the file ``note``, if there is one."""
     if not (task := note.read_text()):
         return
     try:
@@ -241,10 +250,10 @@ def _end(ecs: AwsClient, names: Names, note: Path, tell: Callable[[str], None], 
 
 
 def _until_running(cloud: Cloud, names: Names, task: str) -> str:
-    """Wait until the task can be entered; the id of its container.
+    """Wait until the task accepts sessions, and return its container's runtime ID.
 
     Raises:
-        CloudFailed: it ended, or did not come up in time.
+        CloudFailed: The task stopped or did not start in time.
     """
     deadline = time.monotonic() + STARTS_WITHIN_S
     while time.monotonic() < deadline:
@@ -252,7 +261,7 @@ def _until_running(cloud: Cloud, names: Names, task: str) -> str:
             tasks = cloud.client("ecs").describe_tasks(cluster=names.tunnel, tasks=[task])["tasks"]
         except (ClientError, BotoCoreError) as error:
             raise CloudFailed(f"the tunnel's task: {error}") from None
-        if not tasks:  # ECS may take a moment to know what it has just started.
+        if not tasks:  # ECS may not list a task immediately after starting it.
             time.sleep(cloud.poll_s)
             continue
         found, container = tasks[0], tasks[0]["containers"][0]
@@ -270,7 +279,7 @@ def _until_running(cloud: Cloud, names: Names, task: str) -> str:
 
 
 def _until_open(port: int, forwarding: "Forwarding | None") -> None:
-    """Wait until somebody listens at ``port``."""
+    """Wait until the local ``port`` accepts connections."""
     deadline = time.monotonic() + OPENS_WITHIN_S
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError), socket.create_connection((HERE, port), 1):
@@ -283,10 +292,10 @@ def _until_open(port: int, forwarding: "Forwarding | None") -> None:
 
 
 class Forwarding:
-    """Keeps a session of Systems Manager open, through which a port is forwarded."""
+    """Keeps a Systems Manager port forwarding session open, reconnecting when it ends."""
 
     def __init__(self, cloud: Cloud, session: dict[str, Any], log: Path) -> None:
-        """Ask for ``session`` again and again; ``log`` is for what the plugin says."""
+        """Use the ``session`` parameters for every connection, and write the plugin's output to ``log``."""
         self._ssm = cloud.client("ssm")
         self._request = session
         self._log = log
@@ -294,11 +303,11 @@ class Forwarding:
         self._plugin: subprocess.Popen[bytes] | None = None
         self.given_up = False
         self.why = ""
-        """Why the last session ended, or did not begin."""
+        """Why the last session ended or failed to start."""
 
     @contextmanager
     def kept(self) -> Generator[None]:
-        """Keep it up until the block is left."""
+        """Keep the session open in a background thread inside the context."""
         thread = threading.Thread(target=self._keep, name="tunnel", daemon=True)
         thread.start()
         try:
@@ -320,7 +329,10 @@ class Forwarding:
         self.given_up = not self._over.is_set()
 
     def _session(self) -> bool:
-        """One session from its beginning to its end; whether it was one."""
+        """Run one session until it ends.
+
+        Return whether it lasted long enough to count as established.
+        """
         answer = self._ssm.start_session(**self._request)
         opens = {name: answer[name] for name in ("SessionId", "TokenValue", "StreamUrl")}
         meta = self._ssm.meta
@@ -332,7 +344,7 @@ class Forwarding:
                 stdin=subprocess.DEVNULL,
                 stdout=said,
                 stderr=said,
-                # Ctrl-C belongs to the screen.
+                # Ctrl-C should reach only the UI client.
                 start_new_session=True,
             )
         began = time.monotonic()
@@ -355,7 +367,10 @@ class Forwarding:
 
 
 def _is_forwarding(port: int) -> bool:
-    """Check whether the far end reacts to a request. Closing the connection is a reaction too."""
+    """Check whether the far end responds to a request.
+
+    Closing the connection counts as a response.
+    """
     try:
         with socket.create_connection((HERE, port), PROBE_TIMEOUT_S) as connection:
             connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")

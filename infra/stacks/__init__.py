@@ -1,1 +1,1 @@
-"""The stacks, one file each, in plain functions over the CDK's constructs."""
+"""The CDK stacks, one per file, written as plain functions that create constructs."""

@@ -1,7 +1,7 @@
-"""Settings that an account has once: GitHub as a provider of identities, and API Gateway's role for logs.
+"""Checks the settings that exist once per account: GitHub's OIDC provider and API Gateway's log role.
 
-One environment makes each of them, by default the first of its account in the order of ``NAMES``. Whether
-that fits what is there, only the account knows, so it is asked before anything is deployed.
+One environment creates each of them, by default the account's first in the order of ``NAMES``.
+Before a deployment, the account is queried to check that this matches what already exists.
 """
 
 from collections.abc import Callable
@@ -16,14 +16,14 @@ __all__ = ["GITHUB", "account_objection", "once_objection"]
 
 GITHUB = "token.actions.githubusercontent.com"
 AwsClient = Any
-"""boto3 makes its classes at run time: there is no type to name."""
+"""boto3 creates its client classes at run time, so there is no static type."""
 
 
 def account_objection(environment: Environment, client: Callable[[str], AwsClient]) -> str:
-    """Why a deployment would fail, or take from others, what the account has once; empty when it fits.
+    """Return why a deployment would conflict with an account-wide setting, or ``""`` if it would not.
 
     Raises:
-        BotoCoreError, ClientError: the account cannot be asked.
+        BotoCoreError, ClientError: AWS cannot be queried.
     """
     if environment.emulated:
         return ""
@@ -50,14 +50,14 @@ def account_objection(environment: Environment, client: Callable[[str], AwsClien
 
 
 def once_objection(setting: str, what: str, *, wanted: bool, there: bool, ours: bool) -> str:
-    """What is wrong with making, or not making, ``what`` (pure); empty when nothing is.
+    """Return the problem with creating or not creating an account-wide resource, or ``""``. No I/O.
 
     Args:
-        setting: what decides it, as ``accounts.toml`` has it.
-        what: what an account has once.
-        wanted: whether this environment would make it.
-        there: whether the account has it.
-        ours: whether this environment made it.
+        setting: The name of the controlling setting in ``accounts.toml``.
+        what: A description of the resource.
+        wanted: Whether this environment would create the resource.
+        there: Whether the resource exists in the account.
+        ours: Whether this environment created the resource.
     """
     if wanted and there and not ours:
         return f"the account has {what} already: write {setting} = false"
@@ -69,7 +69,7 @@ def once_objection(setting: str, what: str, *, wanted: bool, there: bool, ours: 
 
 
 def _made_by(formation: AwsClient, stack: str, kind: str) -> bool:
-    """Whether a stack holds a resource of one kind; a stack that is not there holds none."""
+    """Check whether a stack has a resource of the type ``kind``. A missing stack has none."""
     try:
         pages = list(formation.get_paginator("list_stack_resources").paginate(StackName=stack))
     except ClientError as error:

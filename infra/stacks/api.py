@@ -1,4 +1,4 @@
-"""API: health and webhooks over HTTP, and how things stand over a WebSocket."""
+"""The Api stack: health and webhook endpoints over HTTP, and status queries over a WebSocket."""
 
 from dataclasses import dataclass
 
@@ -31,7 +31,7 @@ ACCESS_LOG = (
 
 @dataclass(frozen=True)
 class Api:
-    """What other stacks need of it."""
+    """The parts of the Api stack that other stacks use."""
 
     stack: cdk.Stack
 
@@ -39,14 +39,14 @@ class Api:
 def build_api(
     part: Part, security: Security, storage: Storage, streams: Streams, monitoring: Monitoring
 ) -> Api:
-    """Three functions, an HTTP API before two of them and a WebSocket API before the third."""
+    """Create the Api stack: two Lambda functions behind an HTTP API and one behind a WebSocket API."""
     stack = part.stack(
         "Api",
         "health, webhooks and screens",
         security.stack,
         storage.stack,
         streams.stack,
-        # The alarms that a bad update sets off are there before it.
+        # The alarms that detect a bad update must exist before the update.
         monitoring.stack,
     )
     webhook_secret = _secret(part, stack, security, "Webhook")
@@ -188,7 +188,7 @@ def _http(
         stack, "Http", api_name=part.names.of("http"), create_default_stage=False
     )
     routes = (
-        # Not ``/health``: the emulator keeps that one for itself, on every host.
+        # Not ``/health``, which the emulator reserves for itself on every host.
         ("/v1/health", apigateway.HttpMethod.GET, health),
         ("/v1/alarms", apigateway.HttpMethod.POST, webhook),
     )
@@ -252,9 +252,10 @@ def _websocket(part: Part, stack: cdk.Stack, log: logs.LogGroup, screens: lambda
 
 
 def _let_it_log(part: Part, stage: apigateway.WebSocketStage) -> None:
-    """The role by which API Gateway writes logs: an account has one, and a WebSocket API needs it.
+    """Create API Gateway's logging role, which a WebSocket API needs and an account has only once.
 
-    Role and setting stay when the stack goes: other APIs of the account may write by them.
+    The role and the account setting are retained when the stack is deleted, because other APIs in
+    the account may use them.
     """
     if part.environment.owner.api_log_role is False:
         return
@@ -282,7 +283,7 @@ def _let_it_log(part: Part, stage: apigateway.WebSocketStage) -> None:
 def _log_access(
     stage: apigateway.HttpStage | apigateway.WebSocketStage, log: logs.LogGroup
 ) -> None:
-    """Write a line for every request; the constructs have no plain option for it."""
+    """Enable access logging on a stage. The CDK constructs have no simple option for this."""
     plain = stage.node.default_child
     assert isinstance(plain, apigateway.CfnStage)
     plain.access_log_settings = apigateway.CfnStage.AccessLogSettingsProperty(

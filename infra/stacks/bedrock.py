@@ -1,4 +1,4 @@
-"""The stack ``Bedrock``: the knowledge base, where an environment asks for one."""
+"""The Bedrock stack, which holds the knowledge base if the environment enables one."""
 
 from dataclasses import dataclass
 
@@ -14,13 +14,16 @@ __all__ = ["Bedrock", "build_bedrock"]
 
 @dataclass(frozen=True)
 class Bedrock:
-    """What other stacks need of it."""
+    """The parts of the Bedrock stack that other stacks use."""
 
     stack: cdk.Stack
 
 
 def build_bedrock(part: Part, security: Security, storage: Storage) -> Bedrock | None:
-    """None where no knowledge base is asked for: a stack that is there already stays, until somebody deletes it."""
+    """Create the Bedrock stack, or return None if no knowledge base is enabled.
+
+    In that case, a stack that is already deployed remains until it is deleted.
+    """
     if not part.environment.owner.knowledge_base:
         return None
     stack = part.stack("Bedrock", "knowledge", security.stack, storage.stack)

@@ -1,7 +1,8 @@
-"""Calls of AWS that the swarm makes: which module makes them, who runs it, and what they touch.
+"""The table of AWS calls that the swarm makes, by module, component and target resource.
 
-The roles are made of this table (``infra.stacks.roles``), and ``tests/aws/test_permissions.py`` reads the
-modules themselves: a call that is not here fails it, and so does a row that no call needs any more.
+The IAM roles are generated from this table (``infra.stacks.roles``).
+``tests/aws/test_permissions.py`` compares it with the modules' source, and fails for a missing call
+or an unused row.
 """
 
 from enum import StrEnum
@@ -11,15 +12,15 @@ __all__ = ["CALLS", "LENT", "Calls", "On"]
 
 
 class On(StrEnum):
-    """What a call touches."""
+    """The kind of resource that an AWS call accesses."""
 
     ANYTHING = "anything"
-    """Calls for which AWS knows no resource."""
+    """Calls that do not support resource-level permissions."""
     TASKS = "tasks"
     FUNCTIONS = "functions"
     LOGS = "logs"
     ALARM_QUEUE = "alarm queue"
-    """The queue of the process itself."""
+    """The process's own alarm queue."""
     LEDGER = "ledger"
     STATE = "state"
     EVENT_STREAM = "event stream"
@@ -28,7 +29,7 @@ class On(StrEnum):
     OWN_METRICS = "own metrics"
     KNOWLEDGE_NAME = "name of the knowledge base"
     MANAGED_TASKS = "managed tasks"
-    """This and what follows: only what its owner has tagged as managed."""
+    """The ``MANAGED_`` values cover only resources that their owner has tagged as managed."""
     MANAGED_SERVICES = "managed services"
     MANAGED_FUNCTIONS = "managed functions"
     MANAGED_GROUPS = "managed groups"
@@ -37,18 +38,18 @@ class On(StrEnum):
     FROM_TEMPLATES = "what a launch template names"
     DOCUMENTS = "documents"
     MODELS = "models"
-    """This and what follows: only what the settings of the swarm, or its environment, ask for."""
+    """The Bedrock values, from here on, cover only what the settings or environment enable."""
     BEHIND_PROFILES = "models behind profiles"
     GUARDRAILS = "guardrails"
     KNOWLEDGE = "knowledge"
 
 
 class Calls(NamedTuple):
-    """Permissions that one module needs of one kind of thing."""
+    """The IAM actions that one module needs on one kind of resource."""
 
     module: str
     by: tuple[str, ...]
-    """The parts of the swarm that run it; an operator has credentials of his own."""
+    """The swarm components that run the module. Operators use their own credentials."""
     on: On
     actions: tuple[str, ...]
 
@@ -70,7 +71,7 @@ CALLS = (
         On.ANYTHING,
         ("autoscaling:DescribeAutoScalingGroups", "ecs:ListTasks"),
     ),
-    # Not only of what is tagged: a task that ends loses its tags, and is asked about just then.
+    # Not limited to tagged tasks: a stopping task loses its tags, which is just when it is queried.
     Calls(RUNS, (*SEERS, *ACTUATOR), On.TASKS, ("ecs:DescribeTasks",)),
     Calls(RUNS, (*SEERS, *ACTUATOR), On.FUNCTIONS, ("lambda:GetAlias",)),
     Calls(
@@ -78,7 +79,7 @@ CALLS = (
     ),
     Calls(CLOUDWATCH, SEERS, On.LOGS, ("logs:FilterLogEvents",)),
     Calls(CLOUDWATCH, SEERS, On.ALARM_QUEUE, ("sqs:DeleteMessage", "sqs:ReceiveMessage")),
-    # The head moves, entries are put where nothing is, and nothing is ever deleted.
+    # The head is updated and entries are only ever added. Nothing is deleted.
     Calls(
         MIRROR,
         ("engine",),
@@ -90,7 +91,7 @@ CALLS = (
     Calls(PUBLISHER, ("engine",), On.EVENT_BUS, ("events:PutEvents",)),
     Calls(METRICS, ("engine",), On.OWN_METRICS, ("cloudwatch:PutMetricData",)),
     Calls(METRICS, ("engine",), On.STATE, ("dynamodb:PutItem",)),
-    # The scribe runs in the engine's task.
+    # The LLM worker runs in the engine's task.
     Calls(KNOWLEDGE_BASE, ("engine",), On.KNOWLEDGE_NAME, ("ssm:GetParameter",)),
     Calls(EXECUTOR, ACTUATOR, On.ANYTHING, ("ssm:ListCommands",)),
     Calls(EXECUTOR, ACTUATOR, On.MANAGED_TASKS, ("ecs:StopTask",)),
@@ -108,18 +109,21 @@ CALLS = (
     Calls(EXECUTOR, ACTUATOR, On.MANAGED_INSTANCES, ("ssm:SendCommand",)),
     Calls(EXECUTOR, ACTUATOR, On.DOCUMENTS, ("ssm:SendCommand",)),
 )
-"""Every call, by the module that makes it."""
+"""All AWS calls, by the module that makes them."""
 
 LENT = (
-    # The command by which people are told is the operator's own, and runs in the engine's task.
+    # The operator's own notification command runs in the engine's task.
     Calls("", ("engine",), On.PEOPLE, ("sns:Publish",)),
-    # Auto Scaling asks whether whoever names a launch template could start what it describes.
+    # Auto Scaling checks that a caller who sets a launch template may launch its instances.
     Calls("", ACTUATOR, On.MANAGED_TEMPLATES, ("ec2:RunInstances",)),
     Calls("", ACTUATOR, On.FROM_TEMPLATES, ("ec2:RunInstances",)),
-    # Of the scribe. Converse is allowed by the permission to invoke.
+    # For the LLM worker. The InvokeModel permission also covers the Converse API.
     Calls("", ("engine",), On.MODELS, ("bedrock:InvokeModel",)),
     Calls("", ("engine",), On.BEHIND_PROFILES, ("bedrock:InvokeModel",)),
     Calls("", ("engine",), On.GUARDRAILS, ("bedrock:ApplyGuardrail",)),
     Calls("", ("engine",), On.KNOWLEDGE, ("bedrock:Retrieve",)),
 )
-"""What no call of ours needs by its name, or not in every environment, each with its reason."""
+"""Permissions that no call uses by name, or that only some environments need.
+
+Comments give the reasons.
+"""

@@ -1,11 +1,11 @@
-"""Compute: engine, actuator, agents and the bus between them, on ECS Fargate.
+"""The Compute stack: the engine, actuator, agents and message bus on ECS Fargate.
 
-Every agent is a service of its own, pinned to the zone that ``infra.placement`` gave it, and replaced
-only after it has ended (0 % to 100 %): two processes with one key would vote twice. The bus is three
-NATS servers that know each other by name.
+Each agent is its own ECS service, pinned to the zone that ``infra.placement`` assigns. Its task is
+replaced only after the old one has stopped (0 % to 100 %), because two processes with the same key
+would vote twice. The bus is three NATS servers that find each other by DNS name.
 
-All services are made at once and none waits for another to be steady: each process waits for what others
-have to show it (public keys, then the genesis), and says so in its log.
+All services are created in parallel, without waiting for each other to stabilise. Each process
+waits for what it needs from the others (public keys, then the genesis) and logs that it is waiting.
 """
 
 from collections.abc import Mapping
@@ -31,28 +31,31 @@ from infra.stacks.streams import retention
 __all__ = ["BUS_SERVERS", "Compute", "build_compute", "image_of"]
 
 BUS_SERVERS = ("bus-1", "bus-2", "bus-3")
-"""Three, so that one may be lost or replaced and the other two go on."""
+"""Three servers, so that the bus keeps working while one is lost or replaced."""
 BUS = "bus"
-"""The part of the three of them: they share a folder, and the password in it."""
+"""The component name of the three bus servers.
+
+They share one directory, which holds the password.
+"""
 EVERYWHERE = "0.0.0.0"  # noqa: S104 - a task has a net of its own, which lets in whom a group names
 WATCHED = "/app/assets/watched"
-"""Where the image has what each environment's swarm watches."""
+"""The directory in the image that holds each environment's swarm settings."""
 SCRATCH_MIB = 32
-"""Of the task's own memory, and only as much as lies there."""
+"""Size limit of ``/tmp``. Only the space in use counts against the task's memory."""
 LOCAL_IMAGE = "incident-commander:local"
-"""What the emulator's launcher knows as this repository's own program."""
+"""The image name that the emulator's launcher maps to this repository's program."""
 
 
 @dataclass(frozen=True)
 class Compute:
-    """What other stacks need of it."""
+    """The parts of the Compute stack that other stacks use."""
 
     stack: cdk.Stack
 
 
 @dataclass(frozen=True)
 class _Ground:
-    """What all services of the stack stand on."""
+    """The constructs that all services of the Compute stack share."""
 
     part: Part
     stack: cdk.Stack
@@ -68,12 +71,15 @@ class _Ground:
 def build_compute(
     part: Part, security: Security, networking: Networking, *after: cdk.Stack
 ) -> Compute:
-    """The cluster and its services; it comes ``after`` the stacks whose things they use."""
+    """Create the ECS cluster and its services.
+
+    ``after`` lists the stacks whose resources they use.
+    """
     stack = part.stack("Compute", "the swarm", security.stack, networking.stack, *after)
     _swarm(_ground(part, stack, security, networking))
     cdk.CfnOutput(stack, "Cluster", value=part.names.cluster)
     if (scribe := part.environment.scribe) is not None and scribe.bedrock:
-        # For the plan, which tells what it costs from templates alone.
+        # The plan computes its cost estimate from the templates alone, so record the models here.
         asked = scribe.on_bedrock(part.environment.region)
         models = filter(None, (*asked, scribe.embedding))
         stack.add_metadata(SCRIBE, {"models": [*models], "most_usd": scribe.most.month})
@@ -111,7 +117,7 @@ def _ground(part: Part, stack: cdk.Stack, security: Security, networking: Networ
 
 
 def image_of(part: Part, stack: cdk.Stack) -> ecs.ContainerImage:
-    """One program for all; the emulator's launcher has it already."""
+    """Return the container image that all components use. The emulator needs no image build."""
     if part.environment.emulated:
         return ecs.ContainerImage.from_registry(LOCAL_IMAGE)
     return ecs.ContainerImage.from_docker_image_asset(
@@ -122,7 +128,7 @@ def image_of(part: Part, stack: cdk.Stack) -> ecs.ContainerImage:
 
 
 def _swarm(ground: _Ground) -> None:
-    """The bus, and whoever speaks over it."""
+    """Add the services for the bus, the engine, the actuator and the agents."""
     environment = ground.part.environment
     zones = environment.zones
     for number, name in enumerate(BUS_SERVERS):
@@ -139,7 +145,7 @@ def _swarm(ground: _Ground) -> None:
 
 
 def _engine_words(ground: _Ground) -> list[str]:
-    """What it watches, where the actuator and the screens are, and who commands."""
+    """Return the engine's arguments: its settings file, actuator address, UI port and operators."""
     environment = ground.part.environment
     return [
         *("--config", f"{WATCHED}/{environment.name}/swarm.toml"),
@@ -154,7 +160,7 @@ def _engine_words(ground: _Ground) -> list[str]:
 
 
 def _bus_words(ground: _Ground, name: str) -> list[str]:
-    """Where a server of the bus listens, and where it finds the others."""
+    """Return a bus server's arguments: its listen addresses and its peers."""
     return [
         *("--name", name, "--cluster", ground.part.names.cluster),
         *("--listen", f"{EVERYWHERE}:{BUS_CLIENT_PORT}"),
@@ -173,7 +179,7 @@ def _host(ground: _Ground, name: str) -> str:
 
 
 def _name(ground: _Ground, service: ecs.FargateService, name: str) -> None:
-    """Let the service's task be found by its name."""
+    """Register the service's task under a private DNS name."""
     service.enable_cloud_map(
         cloud_map_namespace=ground.domain,
         name=name,
@@ -185,7 +191,7 @@ def _name(ground: _Ground, service: ecs.FargateService, name: str) -> None:
 def _service(
     ground: _Ground, name: str, role: str, words: list[str], zone: str
 ) -> ecs.FargateService:
-    """One process of ours: its task, and the service that replaces it when it ends."""
+    """Add one swarm component: its task definition and the ECS service that keeps it running."""
     sizes = ground.part.environment.sizes
     cpu, memory_mib = {
         "engine": (sizes.engine_cpu, sizes.engine_memory_mib),
@@ -234,15 +240,15 @@ def _task(
 
 
 def _role(ground: _Ground, name: str, role: str) -> iam.IRole:
-    """A role of the Security stack, by its name and therefore without an export."""
+    """Import a role of the Security stack by name, which avoids a stack export."""
     arn = f"arn:aws:iam::{ground.part.environment.account}:role/{ground.part.names.service(role)}"
     return iam.Role.from_role_arn(ground.stack, f"Role-{name}-{role}", arn, mutable=False)
 
 
 def _scratch(ground: _Ground, name: str) -> ecs.LinuxParameters:
-    """The one place beside EFS that can be written: memory, which ends with the task.
+    """Return parameters that mount a tmpfs at ``/tmp``, the only writable path other than EFS.
 
-    Not a volume of the task: Fargate gives that to root, and the image runs as another user.
+    A task volume would not work: Fargate makes root its owner, and the image runs as another user.
     """
     parameters = ecs.LinuxParameters(ground.stack, f"Scratch-{name}")
     parameters.add_tmpfs(ecs.Tmpfs(container_path="/tmp", size=SCRATCH_MIB))  # noqa: S108
@@ -250,25 +256,25 @@ def _scratch(ground: _Ground, name: str) -> ecs.LinuxParameters:
 
 
 def _settings(ground: _Ground) -> Mapping[str, str]:
-    """What a process finds in its environment, and never a secret."""
+    """Return the environment variables for a task. They never contain secrets."""
     servers = [f"nats://{_host(ground, server)}:{BUS_CLIENT_PORT}" for server in BUS_SERVERS]
     return {
         "IC_BUS": ",".join(servers),
         "AWS_DEFAULT_REGION": ground.part.environment.region,
-        # Where the engine says that it lives (engine/aws/metrics_publisher.py), and of which build.
+        # The engine's heartbeat destination and build (engine/aws/metrics_publisher.py).
         "IC_ENVIRONMENT": ground.part.environment.name,
         "IC_STATE_TABLE": ground.part.names.state_table,
         "IC_BUILD": ground.part.build,
-        # The one place that it may write and find again: the genesis that it trusts is pinned there.
+        # The task's private, persistent directory. The trusted genesis is pinned there.
         "HOME": OWN_FOLDER,
     }
 
 
 def _made_for_scribe(ground: _Ground, name: str) -> dict[str, str]:
-    """What the engine tells the scribe, which is its child: the guardrail, and where the knowledge base is named.
+    """Return the engine's variables for its LLM worker: the guardrail and the knowledge base parameter.
 
-    The guardrail stands in the same stack, so that a changed one and who passes it change together, and go
-    back together. The base takes long to make and lives long: no task waits for it.
+    The guardrail is created in this stack, so that it is updated and rolled back together with the
+    tasks that use it. The knowledge base is slow to create and long-lived, so no task waits for it.
     """
     place, names = ground.part.environment, ground.part.names
     made: dict[str, str] = {}
@@ -292,7 +298,7 @@ def _kept(
     zone: str,
     group: ec2.SecurityGroup,
 ) -> ecs.FargateService:
-    """The service that keeps one task running, and never two."""
+    """Create an ECS service that keeps exactly one task running, and never two."""
     return ecs.FargateService(
         ground.stack,
         f"Service-{name}",

@@ -1,7 +1,7 @@
-"""A stack with the guardrail of calls to models, and their names, for blueprints that are built on this one.
+"""A stack with a Bedrock guardrail and the model ARNs, for CDK apps that extend this project.
 
-Our own needs none: it makes a guardrail where the scribe's settings ask for one (``infra.stacks.compute``).
-Nothing here costs anything while it is not used.
+This project's own app does not use it, and instead creates a guardrail when the LLM worker's
+settings require one (``infra.stacks.compute``). The stack costs nothing while it is unused.
 """
 
 import aws_cdk as cdk
@@ -14,7 +14,7 @@ __all__ = ["build_converse"]
 
 
 def build_converse(part: Part, security: Security) -> cdk.Stack:
-    """The guardrail with its version, and by which names whoever calls a model finds all of it."""
+    """Create the stack with a versioned guardrail, and output the identifiers that model callers need."""
     stack = part.stack("Models", "the guardrail of calls to models", security.stack)
     guardrail = build_guardrail(part, stack, security, part.names.of("converse"))
     version = build_version(stack, guardrail)

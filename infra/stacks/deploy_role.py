@@ -1,8 +1,8 @@
-"""Roles that one repository's workflow takes without a secret: to deploy, and to look at a plan.
+"""The IAM roles that one repository's GitHub workflow assumes through OIDC, to deploy or to plan.
 
-What changes the account is done by the roles of the CDK's bootstrap, which it may take. What it does
-itself is what a deployment does beside that: read the stacks, hold the lock, keep the last good
-assembly, get a stuck stack out, and ask how everything is.
+Changes to the account are made by the CDK's bootstrap roles, which the deploy role may assume. Its
+own permissions cover the rest of a deployment: reading stacks, holding the lock, storing the last
+good assembly, recovering stuck stacks and running health checks.
 """
 
 import aws_cdk as cdk
@@ -16,11 +16,11 @@ from infra.stacks.part import Part, explain
 __all__ = ["build_deploy_role", "subjects"]
 
 BOOTSTRAP = "cdk-hnb659fds"
-"""What everything of the CDK's bootstrap begins with."""
+"""The name prefix of all CDK bootstrap resources."""
 
 
 def build_deploy_role(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
-    """The role, and GitHub as a provider of identities where this environment makes it."""
+    """Create the deploy and plan roles, and GitHub's OIDC provider if this environment owns it."""
     place = part.environment
     provider = _provider(part, stack)
     role = iam.Role(
@@ -28,7 +28,7 @@ def build_deploy_role(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
         "DeployRole",
         role_name=part.names.of("deploy"),
         description="Taken by the deploy workflow of one repository in one GitHub environment",
-        # A bake and a rollback after it fit in.
+        # Long enough for a bake period followed by a rollback.
         max_session_duration=cdk.Duration.hours(2),
         assumed_by=iam.FederatedPrincipal(
             provider, _jobs(part, f"environment:{place.name}"), "sts:AssumeRoleWithWebIdentity"
@@ -47,7 +47,10 @@ def build_deploy_role(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
 
 
 def _plan_role(part: Part, stack: cdk.Stack, provider: str) -> None:
-    """The role of a pull request: whoever can push a branch has it, so it reads what stands, no more."""
+    """Create the role for pull requests.
+
+    Anyone who can push a branch can assume it, so it is read-only.
+    """
     role = iam.Role(
         stack,
         "PlanRole",
@@ -77,7 +80,7 @@ def _plan_role(part: Part, stack: cdk.Stack, provider: str) -> None:
 
 
 def _jobs(part: Part, kind: str) -> dict[str, object]:
-    """The condition under which a job of the environment's repository is believed."""
+    """Return the trust policy conditions that match jobs of the environment's repository."""
     names = subjects(part.environment.owner.repository, kind)
     return {
         "StringEquals": {f"{GITHUB}:aud": "sts.amazonaws.com"},
@@ -86,7 +89,7 @@ def _jobs(part: Part, kind: str) -> dict[str, object]:
 
 
 def _provider(part: Part, stack: cdk.Stack) -> str:
-    """The ARN of GitHub as a provider of identities: an account has one, whoever made it."""
+    """Return the ARN of the account's GitHub OIDC provider, creating it if this environment owns it."""
     if part.environment.owner.github_provider is False:
         return f"arn:aws:iam::{part.environment.account}:oidc-provider/{GITHUB}"
     provider = iam.CfnOIDCProvider(
@@ -96,10 +99,11 @@ def _provider(part: Part, stack: cdk.Stack) -> str:
 
 
 def subjects(repository: str, kind: str) -> list[str]:
-    """What GitHub calls a job of ``repository``, in both of its forms.
+    """Return the OIDC subjects of a job in ``repository``, in both of GitHub's formats.
 
-    Repositories made since 2026-07-15 carry the numbers of owner and repository, which nobody else ever
-    gets. Where the settings do not name them, any number will do: as safe as the older form.
+    For repositories created since 2026-07-15, the subject includes the owner's and the repository's
+    IDs, which are never reused. If the settings omit the IDs, any ID matches, which is as safe as
+    the older format.
 
     Args:
         repository: ``owner/name`` or ``owner@id/name@id``.
@@ -128,7 +132,7 @@ def _bootstrap(part: Part) -> iam.PolicyStatement:
 
 
 def _emptied(part: Part) -> list[iam.PolicyStatement]:
-    """What it takes to delete buckets with what is in them; nothing where they are kept."""
+    """Return the permissions needed to empty the buckets, or none if the buckets are retained."""
     if part.environment.removal is Removal.RETAIN:
         return []
     buckets = _buckets(part)
@@ -197,13 +201,13 @@ def _stacks(part: Part) -> list[iam.PolicyStatement]:
         ),
         iam.PolicyStatement(
             sid="TellWhatIsNotKept",
-            # Who may not list a bucket is told 403, not 404, of what is not in it.
+            # Without this permission, S3 returns 403 instead of 404 for a missing object.
             actions=["s3:ListBucket"],
             resources=[_kept(part).removesuffix("/*")],
         ),
         iam.PolicyStatement(
             sid="KnowTheLimits",
-            # All stacks are counted, which takes two permissions.
+            # Counting all stacks in the account needs two permissions.
             actions=[
                 "cloudformation:DescribeAccountLimits",
                 "cloudformation:DescribeStacks",
@@ -270,12 +274,15 @@ def _health(part: Part, key: kms.IKey) -> list[iam.PolicyStatement]:
 
 
 def _published(part: Part) -> str:
-    """The runbooks of a knowledge base, and the list of them."""
+    """Return the ARN pattern of the knowledge base's runbooks and their index."""
     return f"arn:aws:s3:::{part.names.archive_bucket}/runbooks*"
 
 
 def _screens_secret(part: Part) -> str:
-    """Secrets Manager ends every ARN with six characters of its own."""
+    """Return the ARN pattern of the UI clients' secret.
+
+    Secrets Manager appends six random characters.
+    """
     return part.names.arn("secretsmanager", f"secret:{part.names.of('screens')}-*")
 
 

@@ -1,7 +1,8 @@
-"""SSM documents: what the actuator may have an instance do, and the only words it may put into it.
+"""The SSM documents that define which commands the actuator may run on an EC2 instance.
 
-A value reaches a shell, so each parameter has a pattern that leaves nothing to quote. The role of the
-actuator may send these documents, to instances that their owner tagged as managed, and no other.
+Parameter values reach a shell, so each has a pattern that excludes characters that would need
+quoting. The actuator's role may send only these documents, and only to instances that their owner
+has tagged as managed.
 """
 
 from dataclasses import dataclass
@@ -15,17 +16,17 @@ from infra.stacks.part import Part
 __all__ = ["DOCUMENTS", "Document", "build_documents"]
 
 UNIT = "[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,63}"
-"""The name of a systemd unit: it cannot begin like an option."""
+"""Pattern for a systemd unit name. It cannot start with a hyphen like an option."""
 
 
 @dataclass(frozen=True)
 class Document:
-    """One command document."""
+    """The definition of one SSM command document."""
 
     name: str
     what: str
     parameters: tuple[tuple[str, str, str], ...]
-    """Name, meaning, pattern."""
+    """The name, description and allowed pattern of each parameter."""
     lines: tuple[str, ...]
 
 
@@ -53,7 +54,7 @@ DOCUMENTS = (
 
 
 def build_documents(part: Part, monitoring: Monitoring) -> cdk.Stack:
-    """All documents, under names that begin as everything of the environment does."""
+    """Create the stack with all SSM documents, named with the environment's prefix."""
     stack = part.stack("Documents", "what an instance may be told to do", monitoring.stack)
     for document in DOCUMENTS:
         ssm.CfnDocument(
@@ -62,7 +63,8 @@ def build_documents(part: Part, monitoring: Monitoring) -> cdk.Stack:
             name=part.names.of(document.name),
             document_type="Command",
             document_format="JSON",
-            # A document that is used can be changed in place: a new version becomes the default.
+            # Lets a document that is in use be updated in place. The new version becomes the
+            # default.
             update_method="NewVersion",
             content={
                 "schemaVersion": "2.2",

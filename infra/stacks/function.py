@@ -1,4 +1,4 @@
-"""How a Lambda of ours is made: its code, its own log group and its own role, and nothing more."""
+"""Creates a Lambda function with its code, a dedicated log group and a dedicated minimal role."""
 
 from collections.abc import Mapping
 
@@ -23,16 +23,16 @@ def add_function(
     settings: Mapping[str, str],
     may: list[iam.PolicyStatement],
 ) -> lambda_.Function:
-    """A function called ``name`` that runs ``infra.functions.MODULE``.
+    """Add a Lambda function called ``name`` that runs ``infra.functions.MODULE``.
 
     Args:
-        part: the environment.
-        stack: where it belongs.
-        name: its full name, which its role and its log group share.
-        module: the module with its ``handler``.
-        key: encrypts its log and its settings.
-        settings: its environment, beside the environment's name and the build.
-        may: all that it may do, beside writing its log.
+        part: The environment's build context.
+        stack: The stack to add the function to.
+        name: The function's full name, which its role and log group share.
+        module: The module that contains the ``handler``.
+        key: The KMS key that encrypts the function's log and environment variables.
+        settings: Environment variables, in addition to the environment's name and the build.
+        may: The function's permissions, in addition to writing its log.
     """
     group = logs.LogGroup(
         stack,
@@ -85,7 +85,7 @@ def add_function(
         log_group=group,
         memory_size=256,
         timeout=cdk.Duration.seconds(10),
-        # One environment's dashboards cannot use up what the whole account may run.
+        # Keeps one environment's dashboards from using up the account's concurrency limit.
         reserved_concurrent_executions=20 if part.environment.protected else None,
         environment={"ENVIRONMENT": part.environment.name, "BUILD": part.build, **settings},
         environment_encryption=key,

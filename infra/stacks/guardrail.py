@@ -1,4 +1,4 @@
-"""The guardrail that every call of a model passes: no personal data, and no other topic."""
+"""The Bedrock guardrail for all model calls, which filters personal data and denied topics."""
 
 import hashlib
 import json
@@ -12,9 +12,12 @@ from infra.stacks.security import Security
 __all__ = ["build_guardrail", "build_version"]
 
 BLOCKED_DATA = ("AWS_ACCESS_KEY", "AWS_SECRET_KEY", "PASSWORD", "CREDIT_DEBIT_CARD_NUMBER")
-"""Never passes, in either direction."""
+"""Data types that are blocked in both prompts and responses."""
 MASKED_DATA = ("EMAIL", "PHONE", "NAME", "USERNAME", "IP_ADDRESS")
-"""Passes as a placeholder: a log line may hold it, and an answer does not need it."""
+"""Data types that are replaced by placeholders.
+
+Log lines may contain them, but responses do not need them.
+"""
 DENIED_TOPICS = (
     (
         "weakening-control",
@@ -32,7 +35,7 @@ DENIED_TOPICS = (
 def build_guardrail(
     part: Part, stack: cdk.Stack, security: Security, name: str = ""
 ) -> bedrock.CfnGuardrail:
-    """The guardrail; who calls a model names its version, so that a change of it is a deployment."""
+    """Create the guardrail. Callers pin its version, so any change to it needs a deployment."""
     config = bedrock.CfnGuardrail
     return config(
         stack,
@@ -59,7 +62,7 @@ def build_guardrail(
         ),
         content_policy_config=config.ContentPolicyConfigProperty(
             filters_config=[
-                # Log lines are data: words in them that give orders are an attack on the model.
+                # Log lines are data, so instructions inside them are a prompt injection attack.
                 config.ContentFilterConfigProperty(
                     type="PROMPT_ATTACK", input_strength="HIGH", output_strength="NONE"
                 )
@@ -69,9 +72,10 @@ def build_guardrail(
 
 
 def build_version(stack: cdk.Stack, guardrail: bedrock.CfnGuardrail) -> bedrock.CfnGuardrailVersion:
-    """The version of what the guardrail says now.
+    """Create a guardrail version for the guardrail's current content.
 
-    CloudFormation makes a new one only when the description changes, so that names the content.
+    CloudFormation creates a new version only when the description changes, so the description
+    contains a digest of the content.
     """
     content = stack.resolve(guardrail._cfn_properties)  # noqa: SLF001 - the CDK has no other way
     digest = hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()

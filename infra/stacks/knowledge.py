@@ -1,7 +1,7 @@
-"""The knowledge base: runbooks that can be searched by what they mean, over vectors in S3 or OpenSearch.
+"""The Bedrock knowledge base for semantic runbook search, backed by S3 Vectors or OpenSearch.
 
-A collection of OpenSearch costs some 350 $ a month while it stands, vectors in S3 a few cents. An environment
-has to ask for either.
+An OpenSearch collection costs about $350 a month even when idle, and S3 Vectors costs a few cents.
+An environment must opt in to either one.
 """
 
 import aws_cdk as cdk
@@ -26,7 +26,7 @@ __all__ = ["build_knowledge"]
 
 
 def build_knowledge(part: Part, stack: cdk.Stack, security: Security) -> bedrock.CfnKnowledgeBase:
-    """Where the vectors lie, the knowledge base over them, and where its documents come from."""
+    """Create the vector store, the knowledge base and its runbook data source."""
     reader = _knowledge_role(part, stack, security)
     if part.environment.owner.knowledge_base == "s3-vectors":
         storage, index = _in_s3(part, stack)
@@ -35,7 +35,7 @@ def build_knowledge(part: Part, stack: cdk.Stack, security: Security) -> bedrock
     knowledge = _knowledge(part, stack, reader, storage)
     knowledge.add_resource_dependency(index)
     source = _runbooks(part, stack, knowledge)
-    # By this the scribe finds it (infra.stacks.compute).
+    # The LLM worker finds the knowledge base through this parameter (infra.stacks.compute).
     ssm.StringParameter(
         stack,
         "Told",

@@ -1,7 +1,8 @@
-"""Monitoring: alarms, one board, one budget.
+"""The Monitoring stack: CloudWatch alarms, a dashboard and a budget.
 
-It comes before what it watches, and names that by its name: CloudFormation can only roll back on an
-alarm that exists before the update begins, and so can the bake after it.
+It is deployed before the resources that it monitors, and refers to them by name. CloudFormation can
+only roll back on an alarm that exists before the update starts, and the same holds for the bake
+period.
 """
 
 from dataclasses import dataclass
@@ -19,15 +20,15 @@ from infra.stacks.streams import Streams
 __all__ = ["METRICS", "UNHEALTHY", "Monitoring", "build_monitoring"]
 
 METRICS = NAMESPACE
-"""The namespace of our own metrics."""
+"""The CloudWatch namespace of this project's metrics."""
 UNHEALTHY = "Unhealthy"
-"""Counts the times that the health page said degraded."""
+"""Name of the metric that counts "degraded" responses from the health endpoint."""
 BUDGET_STEPS = ((80, "ACTUAL"), (100, "ACTUAL"), (100, "FORECASTED"))
 
 
 @dataclass(frozen=True)
 class AlarmRule:
-    """One alarm: a metric, and when it is too much."""
+    """The definition of one alarm: a metric and its threshold."""
 
     name: str
     why: str
@@ -35,23 +36,25 @@ class AlarmRule:
     threshold: float
     minutes: int
     silence_is_told: bool = False
-    """Whether people hear of it when the metric stops. Nothing is rolled back for that: before an
-    environment's first engine there is nothing to hear."""
+    """Whether missing data notifies people.
+
+    It does not trigger a rollback, because there is no data before an environment's first engine starts.
+    """
     comparison: cloudwatch.ComparisonOperator = cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD
     silence_is_bad: bool = False
-    """Whether a metric that stops is as bad as one that is too high."""
+    """Whether missing data counts as breaching the threshold."""
 
 
 @dataclass(frozen=True)
 class Monitoring:
-    """What other stacks need of it."""
+    """The parts of the Monitoring stack that other stacks use."""
 
     stack: cdk.Stack
     bad: cloudwatch.CfnCompositeAlarm
 
 
 def build_monitoring(part: Part, streams: Streams) -> Monitoring:
-    """An alarm for everything that a deployment must not break, and one that sums them up."""
+    """Create an alarm for everything that a deployment must not break, and a composite of them all."""
     stack = part.stack("Monitoring", "alarms, board and budget", streams.stack)
     people = actions.SnsAction(streams.people)
     alarms = []
@@ -99,7 +102,7 @@ def _meaning_of_silence(watch: AlarmRule) -> cloudwatch.TreatMissingData:
 
 
 def watches(names: Names) -> list[AlarmRule]:
-    """What is watched."""
+    """Return the alarm rules of an environment."""
     environment = {"Environment": names.environment.name}
     return [
         AlarmRule(
@@ -136,7 +139,8 @@ def watches(names: Names) -> list[AlarmRule]:
         AlarmRule(
             "ledger-throttled",
             "The ledger's table refuses writes for their number",
-            # ThrottledRequests has no value for a table alone: it wants an operation too.
+            # ThrottledRequests is not published per table alone. It also needs an operation
+            # dimension.
             _metric(
                 "AWS/DynamoDB", "WriteThrottleEvents", {"TableName": names.ledger_table}, "Sum"
             ),
@@ -201,7 +205,7 @@ def _metric(
 
 
 def _board(part: Part, stack: cdk.Stack, alarms: list[cloudwatch.Alarm]) -> None:
-    """One page: what is wrong now, and each watched metric with its limit."""
+    """Add a dashboard with the alarm states, and each monitored metric with its threshold."""
     board = cloudwatch.Dashboard(stack, "Board", dashboard_name=part.names.of("board"))
     board.add_widgets(
         cloudwatch.AlarmStatusWidget(title="Now", alarms=list(alarms), width=24, height=4)
@@ -215,7 +219,7 @@ def _board(part: Part, stack: cdk.Stack, alarms: list[cloudwatch.Alarm]) -> None
 
 
 def _budget(part: Part, stack: cdk.Stack) -> None:
-    """What a month may cost, counted over everything with the environment's tag."""
+    """Add the monthly budget, which covers all resources with the environment's tag."""
     address = part.environment.owner.alarm_address
     subscriber = budgets.CfnBudget.SubscriberProperty(address=address, subscription_type="EMAIL")
     budgets.CfnBudget(

@@ -1,4 +1,4 @@
-"""Networking: a private net for the swarm, over exactly the zones that the environment names."""
+"""The Networking stack: the swarm's VPC, in exactly the zones that the environment lists."""
 
 from dataclasses import dataclass
 
@@ -23,14 +23,14 @@ __all__ = [
 BUS_CLIENT_PORT = 4222
 BUS_ROUTE_PORT = 6222
 DOOR_PORT = 4230
-"""Where the actuator is told to freeze (``engine.actuator.freeze_tcp``)."""
+"""The port on which the actuator receives freeze commands (``engine.actuator.freeze_tcp``)."""
 FILES_PORT = 2049
-"""NFS, which is how EFS is mounted."""
+"""The NFS port, which is used to mount EFS."""
 
 
 @dataclass(frozen=True)
 class Networking:
-    """What other stacks need of it."""
+    """The parts of the Networking stack that other stacks use."""
 
     stack: cdk.Stack
     vpc: ec2.Vpc
@@ -39,14 +39,14 @@ class Networking:
     files: ec2.SecurityGroup
 
     def private_subnet(self, zone: str) -> ec2.SubnetSelection:
-        """The private subnet of one zone."""
+        """Return the private subnet of one zone."""
         return ec2.SubnetSelection(
             subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS, availability_zones=[zone]
         )
 
 
 def build_networking(part: Part, security: Security) -> Networking:
-    """The net, and who may speak with whom in it."""
+    """Create the VPC and the security groups that control traffic inside it."""
     stack = part.stack("Networking", "the swarm's private net", security.stack)
     vpc = ec2.Vpc(
         stack,
@@ -66,7 +66,7 @@ def build_networking(part: Part, security: Security) -> Networking:
                 name="swarm", subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS, cidr_mask=22
             ),
         ],
-        # The ledger and the archive are reached without leaving the net, and without a bill for it.
+        # Gateway endpoints reach the ledger and the archive without leaving the VPC, and are free.
         gateway_endpoints={
             "S3": ec2.GatewayVpcEndpointOptions(service=ec2.GatewayVpcEndpointAwsService.S3),
             "DynamoDb": ec2.GatewayVpcEndpointOptions(
@@ -105,7 +105,7 @@ def _allow(caller: ec2.SecurityGroup, called: ec2.SecurityGroup, port: int, why:
 
 
 def _flow_log(part: Part, stack: cdk.Stack, vpc: ec2.Vpc, security: Security) -> None:
-    """Who spoke with whom, written where it can be searched after an incident."""
+    """Send VPC flow logs to CloudWatch Logs, where they can be searched after an incident."""
     group = logs.LogGroup(
         stack,
         "FlowLog",

@@ -1,7 +1,7 @@
-"""What every stack of ours has: a fixed name, tags, protection, and our way to explain a finding.
+"""Conventions shared by all stacks: fixed names, tags, protection and cdk-nag suppressions.
 
-The stacks are functions over plain CDK constructs and not subclasses: what one stack gives to the
-next is a small frozen value that can be read at a glance.
+Stacks are functions that create plain CDK constructs, not subclasses. Each passes a small immutable
+value to the stacks that depend on it.
 """
 
 from dataclasses import dataclass
@@ -19,32 +19,32 @@ __all__ = ["Part", "bedrock_of_this_account", "explain"]
 
 @dataclass(frozen=True)
 class Part:
-    """What is needed to add a stack to the application of one environment."""
+    """The context needed to add a stack to one environment's CDK app."""
 
     app: cdk.App
     environment: Environment
     build: str
-    """What is deployed, for instance a commit's hash: health reports it back."""
+    """The build identifier, such as a commit hash. The health endpoint reports it."""
     functions: Path
-    """The Lambdas' code, staged."""
+    """The directory with the staged Lambda code."""
     image: Path
-    """The image's build context, staged."""
+    """The directory with the staged build context of the container image."""
     unhealthy: bool = False
-    """A rehearsal: this build's health page says that it is not well."""
+    """Whether to simulate a bad update, whose health endpoint reports a failure."""
 
     @property
     def names(self) -> Names:
-        """What things are called."""
+        """The environment's resource names."""
         return Names(self.environment)
 
     @property
     def removal(self) -> cdk.RemovalPolicy:
-        """What becomes of data."""
+        """The CDK removal policy for resources that hold data."""
         kept = self.environment.removal is Removal.RETAIN
         return cdk.RemovalPolicy.RETAIN if kept else cdk.RemovalPolicy.DESTROY
 
     def stack(self, name: str, purpose: str, *after: cdk.Stack) -> cdk.Stack:
-        """A new stack, deployed after those that it stands on."""
+        """Create a stack that is deployed after the stacks in ``after``."""
         place = self.environment
         stack = cdk.Stack(
             self.app,
@@ -61,13 +61,13 @@ class Part:
 
 
 def explain(construct: IConstruct, rule: str, why: str) -> None:
-    """Accept what a rule says about ``construct`` and what is below it, for a reason.
+    """Suppress a cdk-nag rule for ``construct`` and its children, and record the reason.
 
     Args:
-        construct: as small as possible: the reason must hold for all of it.
-        rule: the rule's name, with the one finding where it tells them apart:
+        construct: The smallest possible scope, because the reason must apply to all of it.
+        rule: The rule's name, with the specific finding if the rule has several:
             ``AwsSolutions-IAM5[Resource::*]``.
-        why: the reason, for whoever audits the templates.
+        why: The reason, for auditors of the templates.
     """
     cdk.Validations.of(construct).acknowledge(
         cdk.Acknowledgment(id=f"AwsSolutions::{rule}", reason=why)
@@ -75,7 +75,7 @@ def explain(construct: IConstruct, rule: str, why: str) -> None:
 
 
 def bedrock_of_this_account(part: Part) -> iam.ServicePrincipal:
-    """Bedrock, on behalf of this account and nobody else's."""
+    """Return the Bedrock service principal, restricted to acting for this account."""
     return iam.ServicePrincipal(
         "bedrock.amazonaws.com",
         conditions={"StringEquals": {"aws:SourceAccount": part.environment.account}},

@@ -1,9 +1,9 @@
-"""Where a replica's log lies: on EFS, which outlives the task, its machine and its zone.
+"""Stores each replica's log on EFS, which survives the loss of a task, a machine or a zone.
 
-A replica that has lost its votes may vote twice, which is what a liar does: a lost log is a
-Byzantine replica. So each has a folder of its own that no other task can mount, under a user id of
-its own, and the file system is copied to every zone of the region. One more folder is everybody's: there
-the founding gathers public keys and leaves the genesis.
+A replica that has lost its votes may vote twice, so a lost log makes it Byzantine. Each replica
+therefore has its own directory and user ID, and no other task can mount that directory. The file
+system is replicated to every zone of the region. One more directory is shared: the bootstrap
+collects public keys there and writes the genesis.
 """
 
 from dataclasses import dataclass
@@ -21,27 +21,30 @@ from infra.stacks.security import Security
 __all__ = ["OWN_FOLDER", "RUN_FOLDER", "ReplicaFiles", "build_files"]
 
 RUN_FOLDER = "/var/lib/incident-commander/run"
-"""The folder that all share: genesis, public keys, settings. Nothing in it is secret."""
+"""The directory that all components share: genesis, public keys and settings. It has no secrets."""
 OWN_FOLDER = "/var/lib/incident-commander/own"
-"""What one part alone can mount: its keys, its votes, its ledger."""
+"""The directory that only one component can mount: its keys, votes and ledger."""
 FIRST_USER = 10_001
 GROUP = 10_000
 
 
 @dataclass(frozen=True)
 class ReplicaFiles:
-    """The file system, and each part's two ways to it."""
+    """The EFS file system and each component's two access points."""
 
     system: efs.FileSystem
     shared: dict[str, efs.AccessPoint]
-    """The folder of all, entered under the part's own user id, so that nobody can change another's file."""
+    """Each component's access point to the shared directory.
+
+    It uses the component's own user ID, so that components cannot change each other's files.
+    """
     private: dict[str, efs.AccessPoint]
-    """The folder that one part alone can mount."""
+    """Each component's access point to its private directory."""
 
     def mount(
         self, task: ecs.FargateTaskDefinition, container: ecs.ContainerDefinition, part: str
     ) -> None:
-        """Give a task of ``part`` the shared folder and its own."""
+        """Mount the shared directory and the private directory of the component ``part`` in a task."""
         for name, point, path in (
             ("shared", self.shared[part], RUN_FOLDER),
             ("own", self.private[part], OWN_FOLDER),
@@ -64,10 +67,10 @@ class ReplicaFiles:
 def build_files(
     part: Part, stack: cdk.Stack, security: Security, networking: Networking, parts: list[str]
 ) -> ReplicaFiles:
-    """The file system with a folder for each of ``parts`` and one for all.
+    """Create the file system with a private directory for each of ``parts``, and a shared one.
 
-    The first of ``parts`` owns what all share: it alone may add to the folder itself, the others to the
-    folder of keys that it makes there.
+    The first of ``parts`` owns the shared directory and is the only one that may add files to it.
+    The others may write only to the key directory that it creates there.
     """
     system = efs.FileSystem(
         stack,
@@ -113,7 +116,10 @@ def build_files(
 def _folder(
     stack: cdk.Stack, system: efs.FileSystem, name: str, path: str, acl: efs.Acl, user: int
 ) -> efs.AccessPoint:
-    """A way to the folder ``path`` under one user id; who first comes through finds it made so."""
+    """Add an access point to ``path`` for one user ID.
+
+    First use creates the directory with ``acl``.
+    """
     return efs.AccessPoint(
         stack,
         name,
@@ -125,7 +131,7 @@ def _folder(
 
 
 def _only_through_an_access_point(part: Part) -> iam.PolicyDocument:
-    """Tasks mount through an access point and over TLS, or not at all."""
+    """Return a policy that lets tasks mount only through an access point and over TLS."""
     roles = [
         iam.ArnPrincipal(f"arn:aws:iam::{part.environment.account}:role/{part.names.service(name)}")
         for name in ("engine", "actuator", "agent", "bus")

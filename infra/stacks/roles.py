@@ -1,8 +1,8 @@
-"""The roles of what runs: each may do what it does, on what is ours, and nothing else.
+"""The least-privilege IAM roles of the swarm's components.
 
-Roles name what they touch by its name (``infra.names``), so they stand here together, where one reads
-in one sitting who may do what, and nothing has to be exported from one stack to the next. What the parts
-of the swarm may do follows from the calls that they make (``infra.stacks.calls``).
+Roles refer to resources by name (``infra.names``). They can therefore all be defined and reviewed
+here, without exports between stacks. Each component's permissions are derived from the calls that
+it makes (``infra.stacks.calls``).
 """
 
 from collections.abc import Mapping
@@ -22,14 +22,14 @@ __all__ = ["MANAGED_TAG", "ROLES", "RoleOf", "build_roles"]
 
 @dataclass(frozen=True)
 class RoleOf:
-    """What one part of the swarm may do."""
+    """The definition of one swarm component's IAM role."""
 
     part: str
     service: str
-    """Who takes the role."""
+    """The AWS service that assumes the role."""
     may: tuple[iam.PolicyStatement, ...]
     accepted: dict[str, str] = field(default_factory=dict)
-    """Findings of the rule pack that are accepted, each with its reason."""
+    """The suppressed cdk-nag findings, each with its reason."""
 
 
 def _allow(
@@ -69,7 +69,7 @@ def _execution(names: Names) -> RoleOf:
 
 
 def _of_calls(names: Names, part: str) -> RoleOf:
-    """The role of a part of the swarm: what its calls need."""
+    """Return a component's role, with the permissions that its AWS calls need."""
     may: list[iam.PolicyStatement] = []
     accepted: dict[str, str] = {}
     places = touched(names, part)
@@ -93,7 +93,10 @@ def _agent(names: Names) -> RoleOf:
 
 
 def _bus(_names: Names) -> RoleOf:
-    """The bus speaks with the swarm and with its files, and with AWS not at all."""
+    """Return the bus's role.
+
+    The bus uses only the swarm's network and its files, and no AWS API.
+    """
     return RoleOf("bus", "ecs-tasks", ())
 
 
@@ -101,7 +104,7 @@ ROLES = (_execution, _engine, _actuator, _agent, _bus)
 
 
 def build_roles(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
-    """Make all of them, each with the use of our key."""
+    """Create all roles, each with permission to use the environment's KMS key."""
     for described in ROLES:
         role_of = described(part.names)
         role = iam.Role(
@@ -111,7 +114,8 @@ def build_roles(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
             description=f"Incident Commander {part.environment.name}: {role_of.part}",
             assumed_by=iam.ServicePrincipal(
                 f"{role_of.service}.amazonaws.com",
-                # Nobody else's service can be made to take it on their behalf.
+                # Prevents another account from making the service assume this role (confused
+                # deputy).
                 conditions={"StringEquals": {"aws:SourceAccount": part.environment.account}},
             ),
             inline_policies={

@@ -1,4 +1,4 @@
-"""Two released names, for blueprints of others: ours makes no Bedrock agents."""
+"""Two classes kept for third-party CDK apps. This project's own app creates no Bedrock agents."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ from engine.vocabulary import Role
 
 @dataclass(frozen=True)
 class Tool:
-    """A question that an agent may ask, with name, type and meaning of each parameter."""
+    """A tool that a Bedrock agent may call, with the name, type and description of each parameter."""
 
     name: str
     what: str
@@ -16,7 +16,7 @@ class Tool:
 
 @dataclass(frozen=True)
 class Member:
-    """One agent, and whether it gets the model that reasons."""
+    """The definition of one Bedrock agent, including whether it uses the reasoning model."""
 
     role: Role
     instruction: str

@@ -1,4 +1,4 @@
-"""OpenSearch Serverless: the vector collection that the knowledge base searches."""
+"""The OpenSearch Serverless vector collection that the knowledge base searches."""
 
 import json
 from dataclasses import dataclass
@@ -21,16 +21,16 @@ METADATA_FIELD = "metadata"
 
 @dataclass(frozen=True)
 class Search:
-    """What the knowledge base needs of it."""
+    """The OpenSearch collection and index that the knowledge base uses."""
 
     collection: opensearch.CfnCollection
     index: opensearch.CfnIndex
 
 
 def build_search(part: Part, stack: cdk.Stack, security: Security, reader: iam.Role) -> Search:
-    """The collection, the three policies that it cannot do without, and its index.
+    """Create the collection, its three required policies and its index.
 
-    AWS wants the encryption policy before the collection, and the access policy before the index.
+    AWS requires the encryption policy before the collection, and the access policy before the index.
     """
     name = part.names.of("kb")
     encryption = opensearch.CfnSecurityPolicy(
@@ -51,7 +51,7 @@ def build_search(part: Part, stack: cdk.Stack, security: Security, reader: iam.R
         "CollectionNetwork",
         name=name,
         type="network",
-        # No public way in: Bedrock is let through by name.
+        # No public access. Only the Bedrock service is admitted.
         policy=json.dumps(
             [
                 {
@@ -105,7 +105,7 @@ def build_search(part: Part, stack: cdk.Stack, security: Security, reader: iam.R
 def _access(
     part: Part, stack: cdk.Stack, name: str, reader: iam.Role
 ) -> opensearch.CfnAccessPolicy:
-    """Who may touch the documents: the knowledge base, and CloudFormation to make the index."""
+    """Create the data access policy for the knowledge base, and for CloudFormation to create the index."""
     place = part.environment
     maker = (
         f"arn:aws:iam::{place.account}:role/"

@@ -1,4 +1,4 @@
-"""Security: the key of all data at rest, who may do what, and the way for a GitHub workflow."""
+"""The Security stack: the KMS key for data at rest, the IAM roles and GitHub workflow access."""
 
 from dataclasses import dataclass
 
@@ -13,19 +13,19 @@ from infra.stacks.roles import build_roles
 __all__ = ["Security", "build_security"]
 
 SERVICES_WITH_OUR_KEY = ("logs", "sns", "events", "cloudwatch", "sqs")
-"""AWS services that encrypt on our behalf, without a role of ours."""
+"""AWS services that use the KMS key directly, without one of this project's roles."""
 
 
 @dataclass(frozen=True)
 class Security:
-    """What other stacks need of it."""
+    """The parts of the Security stack that other stacks use."""
 
     stack: cdk.Stack
     key: kms.IKey
 
 
 def build_security(part: Part) -> Security:
-    """The key, the roles and, where a repository may deploy, the role of its workflow."""
+    """Create the KMS key, the IAM roles and, if a repository is configured, its workflow's roles."""
     stack = part.stack("Security", "the data key and the deploy role")
     key = kms.Key(
         stack,
@@ -44,7 +44,7 @@ def build_security(part: Part) -> Security:
                 sid=f"Allow{service.capitalize()}",
                 principals=[iam.ServicePrincipal(f"{host}.amazonaws.com")],
                 actions=["kms:Decrypt", "kms:Encrypt", "kms:GenerateDataKey*", "kms:DescribeKey"],
-                # In a key's own policy this means the key itself.
+                # In a key policy, ``*`` means the key itself.
                 resources=["*"],
                 conditions={"StringEquals": {"aws:SourceAccount": place.account}}
                 if service != "logs"

@@ -1,4 +1,4 @@
-"""Storage: the ledger's mirror, what is true for a while, and the archive."""
+"""The Storage stack: the ledger's mirror table, the short-lived state table and the archive."""
 
 from dataclasses import dataclass
 
@@ -12,16 +12,19 @@ from infra.stacks.security import Security
 __all__ = ["Storage", "build_storage"]
 
 LEDGER_HASH_KEY = "pk"
-"""The cluster: every founding begins a chain of its own (``engine.ledger.mirroring``)."""
+"""The partition key, which holds the cluster ID.
+
+Each bootstrap starts a new chain (``engine.ledger.mirroring``).
+"""
 LEDGER_SORT_KEY = "sk"
-"""The head, or an entry's number; an entry is put where nothing is, or not at all."""
+"""The sort key, which holds the head marker or an entry's number. Entries are never overwritten."""
 STATE_HASH_KEY = "key"
 STATE_EXPIRY = "expires_at"
 
 
 @dataclass(frozen=True)
 class Storage:
-    """What other stacks need of it."""
+    """The parts of the Storage stack that other stacks use."""
 
     stack: cdk.Stack
     ledger: dynamodb.Table
@@ -30,7 +33,7 @@ class Storage:
 
 
 def build_storage(part: Part, security: Security) -> Storage:
-    """Two tables and a bucket."""
+    """Create the Storage stack with its two DynamoDB tables and the archive bucket."""
     stack = part.stack("Storage", "ledger, state and archive", security.stack)
     ledger = dynamodb.Table(
         stack,
@@ -61,7 +64,7 @@ def build_storage(part: Part, security: Security) -> Storage:
         ),
         time_to_live_attribute=STATE_EXPIRY,
         deletion_protection=part.environment.protected,
-        # Nothing in it is true for longer than a day.
+        # No item in this table is valid for more than a day.
         removal_policy=cdk.RemovalPolicy.DESTROY,
     )
     archive = _archive(part, stack, security)
@@ -76,12 +79,12 @@ def _key(name: str, kind: dynamodb.AttributeType) -> dynamodb.Attribute:
 
 
 def _archive(part: Part, stack: cdk.Stack, security: Security) -> s3.Bucket:
-    """Exports of ledgers and reports: versioned, encrypted, over TLS, and its readers are logged."""
+    """Add the bucket for ledger exports and reports: versioned, encrypted, TLS-only, access-logged."""
     access = s3.Bucket(
         stack,
         "AccessLog",
         bucket_name=part.names.access_log_bucket,
-        # Amazon's own key: the log delivery of S3 writes with no other.
+        # S3 log delivery supports only S3-managed keys.
         encryption=s3.BucketEncryption.S3_MANAGED,
         block_public_access=s3.BlockPublicAccess.BLOCK_ALL,
         object_ownership=s3.ObjectOwnership.BUCKET_OWNER_ENFORCED,

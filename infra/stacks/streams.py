@@ -1,4 +1,4 @@
-"""Streams: what comes in (alarms) and what goes out (events, and words to people)."""
+"""The Streams stack: incoming alarms, and outgoing events and notifications."""
 
 import json
 from dataclasses import dataclass
@@ -19,14 +19,14 @@ __all__ = ["Streams", "build_streams"]
 
 EVENT_SOURCE = "incident-commander"
 ENGINE = "engine"
-"""What the engine is called among those that read alarms."""
+"""The engine's name among the consumers of alarm queues."""
 TAKES_BEFORE_DEAD = 5
-"""How often an alarm is handed out before it counts as one that nobody can take."""
+"""Number of deliveries after which an alarm moves to the dead-letter queue."""
 
 
 @dataclass(frozen=True)
 class Streams:
-    """What other stacks need of it."""
+    """The parts of the Streams stack that other stacks use."""
 
     stack: cdk.Stack
     outgoing: kinesis.Stream
@@ -37,7 +37,7 @@ class Streams:
 
 
 def build_streams(part: Part, security: Security) -> Streams:
-    """The stream, the bus, and the way of an alarm: topic, queue, and where it ends if it must."""
+    """Create the Kinesis stream, the event bus, and the alarm topic, queues and dead-letter queue."""
     stack = part.stack("Streams", "alarms in, events out", security.stack)
     names = part.names
     stream = kinesis.Stream(
@@ -99,7 +99,7 @@ def _queue(
         encryption_master_key=security.key,
         data_key_reuse=cdk.Duration.hours(1),
         enforce_ssl=True,
-        # Two weeks are the most that SQS keeps anything: an outage over a holiday loses no alarm.
+        # The maximum retention in SQS, so that an outage over a holiday loses no alarms.
         retention_period=cdk.Duration.days(14),
         visibility_timeout=cdk.Duration.seconds(60),
         receive_message_wait_time=cdk.Duration.seconds(20),
@@ -123,7 +123,7 @@ def _topic(stack: cdk.Stack, security: Security, identity: str, name: str) -> sn
 
 
 def _bus(part: Part, stack: cdk.Stack, security: Security) -> events.EventBus:
-    """A bus of our own; everything on it is also written to a log, so that silence can be told."""
+    """Add a dedicated event bus that also logs every event, so that a lack of events can be verified."""
     name = part.names.log_group("bus")
     bus = events.EventBus(stack, "Bus", event_bus_name=part.names.event_bus)
     group = logs.LogGroup(
@@ -134,7 +134,7 @@ def _bus(part: Part, stack: cdk.Stack, security: Security) -> events.EventBus:
         retention=retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
-    # By hand, because the library would bring a Lambda along to write this one policy.
+    # Defined directly, because the CDK would add a Lambda function just to write this policy.
     policy = logs.CfnResourcePolicy(
         stack,
         "BusMayLog",
@@ -171,10 +171,10 @@ def _bus(part: Part, stack: cdk.Stack, security: Security) -> events.EventBus:
 
 
 def retention(days: int) -> logs.RetentionDays:
-    """The retention of a log group for a number of days that CloudWatch knows.
+    """Return the CloudWatch Logs retention setting for a number of days.
 
     Raises:
-        KeyError: it knows none of this length.
+        KeyError: The number of days is not supported.
     """
     return {
         7: logs.RetentionDays.ONE_WEEK,

@@ -1,4 +1,4 @@
-"""Resources behind each word of the table of calls, with the condition under which they may be touched."""
+"""Maps each resource kind in the table of AWS calls to its ARNs and IAM conditions."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -11,25 +11,25 @@ from infra.stacks.calls import On
 __all__ = ["MANAGED_TAG", "Touched", "touched"]
 
 MANAGED_TAG = "incident-commander:managed"
-"""Only what its owner has tagged so, with the environment's name, can be acted on."""
+"""The actuator may act only on resources that have this tag, with the environment's name as its value."""
 
 
 class Touched(NamedTuple):
-    """Where a permission holds."""
+    """The resources and conditions to which a permission applies."""
 
     resources: list[str]
     why: str = ""
-    """Why a star stands in a resource; empty where none does."""
+    """The reason for a wildcard in ``resources``. Empty if there is no wildcard."""
     when: Mapping[str, object] | None = None
 
 
 def touched(names: Names, part: str) -> dict[On, Touched]:
-    """What a part of the swarm touches, by the table's words."""
+    """Return the scope of each resource kind for the swarm component ``part``."""
     return {**_own(names, part), **_looked_at(names), **_managed(names), **_models(names)}
 
 
 def _own(names: Names, part: str) -> dict[On, Touched]:
-    """What the environment itself is made of."""
+    """Return the scopes for the environment's own resources."""
     queue = (
         Touched([names.arn("sqs", names.alarm_queue("engine"))])
         if part == "engine"
@@ -59,7 +59,7 @@ def _own(names: Names, part: str) -> dict[On, Touched]:
 
 
 def _looked_at(names: Names) -> dict[On, Touched]:
-    """The fleet, for those who only look."""
+    """Return the scopes for read-only access to the monitored fleet."""
     why = "It only looks, at whatever fleet it looks after"
     return {
         On.ANYTHING: Touched(
@@ -72,7 +72,7 @@ def _looked_at(names: Names) -> dict[On, Touched]:
 
 
 def _managed(names: Names) -> dict[On, Touched]:
-    """The fleet, for who acts on it."""
+    """Return the scopes for remediation actions on the monitored fleet."""
     ours = {"StringEquals": {f"aws:ResourceTag/{MANAGED_TAG}": names.environment.name}}
     why = "What its owner tagged as managed, by the condition; its name is the fleet's business"
     described = ("instance", "key-pair", "network-interface", "security-group", "subnet", "volume")
@@ -104,7 +104,7 @@ def _managed(names: Names) -> dict[On, Touched]:
 
 
 def _models(names: Names) -> dict[On, Touched]:
-    """What the scribe asks on Bedrock; nothing where it asks nobody there."""
+    """Return the scopes for the LLM worker's Bedrock calls, or none if it does not use Bedrock."""
     place = names.environment
     scribe = place.scribe
     if scribe is None or not scribe.bedrock:
@@ -130,7 +130,10 @@ def _models(names: Names) -> dict[On, Touched]:
 
 
 def _named(names: Names, kind: str, name: str, harmless: str) -> Touched:
-    """One of Bedrock's things by its id; without one, any: Bedrock gives the id when it makes it."""
+    """Return the scope for a Bedrock resource by its ID or ARN.
+
+    Without an ID the scope is a wildcard, because Bedrock assigns the ID at creation.
+    """
     if name.startswith("arn:"):
         return Touched([name])
     why = "" if name else f"Bedrock gives the id when it is made, and {harmless}"

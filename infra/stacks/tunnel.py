@@ -1,9 +1,9 @@
-"""Tunnel: the way by which a person's screen reaches the engine, which has no public address.
+"""The Tunnel stack, through which UI clients reach the engine, which has no public address.
 
-A task of its own, which runs only while somebody looks (``main.py deploy screens``). Systems Manager
-forwards a port of the caller's machine through it. It has no keys, no volumes and no rights beyond that,
-and its group lets it reach the engine's stream and AWS. It has a cluster of its own, so that whoever may
-look can start, stop and enter nothing else.
+A dedicated ECS task runs only while a user is connected (``main.py deploy screens``). Systems
+Manager forwards a local port through it. The task has no keys, volumes or other permissions, and
+its security group allows only the engine's stream and AWS. It has its own cluster, so that tunnel
+users cannot start, stop or enter any other task.
 """
 
 from typing import NamedTuple
@@ -24,22 +24,22 @@ from infra.stacks.security import Security
 __all__ = ["LIVES_S", "LOCAL_IMAGE", "build_tunnel"]
 
 LIVES_S = 8 * 3600
-"""A task that somebody forgot, because his machine died, ends by itself."""
+"""The task exits after this long, in case it was abandoned, for example when the user's machine died."""
 LOCAL_IMAGE = "tunnel:local"
-"""What the emulator's launcher knows as ``lab.aws_emulator.forwarder``."""
+"""The image name that the emulator's launcher maps to ``lab.aws_emulator.forwarder``."""
 FETCHES = "tunnel-image"
-"""The role by which ECS fetches the task's image."""
+"""Name of the role with which ECS pulls the task's image."""
 AGENT = (
     "ssmmessages:CreateControlChannel",
     "ssmmessages:CreateDataChannel",
     "ssmmessages:OpenControlChannel",
     "ssmmessages:OpenDataChannel",
 )
-"""What Systems Manager's agent needs, which ECS puts into the task."""
+"""The IAM actions needed by the Systems Manager agent that ECS adds to the task."""
 
 
 class _May(NamedTuple):
-    """A statement of the policy for people."""
+    """One statement of the IAM policy for tunnel users."""
 
     sid: str
     actions: tuple[str, ...]
@@ -50,7 +50,7 @@ class _May(NamedTuple):
 def build_tunnel(
     part: Part, security: Security, networking: Networking, *after: cdk.Stack
 ) -> cdk.Stack:
-    """The task, its group and role, and the policy for whoever may look."""
+    """Create the tunnel's cluster, task, security group and roles, and the policy for its users."""
     stack = part.stack("Tunnel", "how screens reach the engine", networking.stack, *after)
     ecs.Cluster(
         stack,
@@ -65,14 +65,15 @@ def build_tunnel(
     subnet = networking.vpc.select_subnets(
         subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS, availability_zones=[zone]
     ).subnet_ids[0]
-    # Not in the stack of the net: where nothing but an output is new, a deployment changes nothing.
+    # Not in the Networking stack, because a deployment skips a stack whose only change is a new
+    # output.
     cdk.CfnOutput(stack, "TunnelSubnet", value=subnet)
     cdk.CfnOutput(stack, "TunnelGroup", value=_group(part, stack, networking).security_group_id)
     return stack
 
 
 def _group(part: Part, stack: cdk.Stack, networking: Networking) -> ec2.SecurityGroup:
-    """Out to the engine's stream and to AWS, and nothing comes in."""
+    """Create a security group with egress to the engine's stream and to AWS, and no ingress."""
     group = ec2.SecurityGroup(
         stack,
         "Group",
@@ -82,7 +83,8 @@ def _group(part: Part, stack: cdk.Stack, networking: Networking) -> ec2.Security
         allow_all_outbound=False,
     )
     group.add_egress_rule(ec2.Peer.any_ipv4(), ec2.Port.tcp(443), "AWS, over TLS")
-    # Both ends of the rule stand here: the net itself knows of no tunnel.
+    # Both ends of the rule are defined here, so that the Networking stack does not depend on the
+    # tunnel.
     ends = {"ip_protocol": "tcp", "from_port": STREAM_PORT, "to_port": STREAM_PORT}
     swarm = networking.swarm.security_group_id
     ec2.CfnSecurityGroupEgress(
@@ -115,7 +117,8 @@ def _task(part: Part, stack: cdk.Stack) -> None:
         "AwsSolutions-IAM5[Resource::*]",
         "Session Manager's channels know no resource (service authorization reference)",
     )
-    # Not the swarm's: whoever starts a task may hand it any role that he may pass.
+    # Not the swarm's execution role, because a user who starts a task can give it any role that the
+    # user may pass.
     fetches = _role(part, stack, "Fetches", names.of(FETCHES), "fetches the tunnel's image")
     explain(
         fetches,
@@ -131,7 +134,7 @@ def _task(part: Part, stack: cdk.Stack) -> None:
         task_role=role,
         execution_role=fetches,
     )
-    # It has nothing to do but to be there: the agent that ECS puts beside it forwards.
+    # The container only has to exist. The agent that ECS adds to it does the forwarding.
     here = part.environment.emulated
     task.add_container(
         "tunnel",
@@ -139,7 +142,7 @@ def _task(part: Part, stack: cdk.Stack) -> None:
         container_name="tunnel",
         entry_point=["sleep"],
         command=[str(LIVES_S)],
-        # That agent has to write beside itself (ECS developer guide, ECS Exec).
+        # The Systems Manager agent needs a writable file system (ECS developer guide, ECS Exec).
         readonly_root_filesystem=False,
         linux_parameters=ecs.LinuxParameters(stack, "Reaps", init_process_enabled=True),
     )
@@ -149,7 +152,7 @@ def _task(part: Part, stack: cdk.Stack) -> None:
 def _role(
     part: Part, stack: cdk.Stack, name: str, role_name: str, what: str, *may: iam.PolicyStatement
 ) -> iam.Role:
-    """A role for a task; what it needs of its image, the CDK adds."""
+    """Create a role for the task. The CDK adds the permissions needed to pull the image."""
     return iam.Role(
         stack,
         name,
@@ -164,7 +167,10 @@ def _role(
 
 
 def _policy(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
-    """What a person needs to look, to be attached to whoever shall: nobody has it unasked."""
+    """Create the managed policy that a user needs for the tunnel.
+
+    It is attached to no one by default.
+    """
     names = part.names
     policy = iam.ManagedPolicy(
         stack,
@@ -230,7 +236,7 @@ def _rights(names: Names, key: kms.IKey) -> tuple[_May, ...]:
             "ForwardAPort",
             ("ssm:StartSession",),
             (tasks, f"arn:aws:ssm:{region}::document/{FORWARDING}"),
-            # Else whoever names no document gets a shell.
+            # Without this check, a caller who omits the document would get a shell.
             {"BoolIfExists": {"ssm:SessionDocumentAccessCheck": "true"}},
         ),
         # AWS closes a session's socket about once an hour, and the plugin then resumes it. The tag names

@@ -1,4 +1,4 @@
-"""Vectors in S3: what a knowledge base searches where it is asked now and then, and costs next to nothing."""
+"""S3 Vectors storage for the knowledge base, which costs almost nothing for occasional searches."""
 
 import aws_cdk as cdk
 from aws_cdk import aws_s3vectors as s3vectors
@@ -10,7 +10,7 @@ __all__ = ["OF_VECTORS", "build_vectors", "vectors_arn"]
 
 INDEX = "runbooks"
 KEPT_WITH_THEM = ("AMAZON_BEDROCK_TEXT", "AMAZON_BEDROCK_METADATA")
-"""What Bedrock keeps beside each vector: too long for S3 to filter by."""
+"""The metadata that Bedrock stores with each vector. It is too long for S3 to filter on."""
 
 
 OF_VECTORS = (
@@ -20,16 +20,16 @@ OF_VECTORS = (
     "s3vectors:PutVectors",
     "s3vectors:QueryVectors",
 )
-"""What a knowledge base does with them."""
+"""The IAM actions that a knowledge base needs on the vectors."""
 
 
 def vectors_arn(part: Part) -> str:
-    """The index, by its names: a role can have it before it exists."""
+    """Return the index's ARN, built from names so that a role can refer to it before it exists."""
     return part.names.arn("s3vectors", f"bucket/{part.names.of('vectors')}/index/{INDEX}")
 
 
 def build_vectors(part: Part, stack: cdk.Stack) -> s3vectors.CfnIndex:
-    """A bucket of vectors, encrypted with a key of S3's own, and its index."""
+    """Create a vector bucket with S3-managed encryption, and its index."""
     name = part.names.of("vectors")
     bucket = s3vectors.CfnVectorBucket(
         stack,

@@ -1,7 +1,7 @@
-"""What the swarm of the emulator watches: a service that is a task, its metric and its alarm.
+"""A sample ECS service, with a metric and an alarm, for the emulator's swarm to monitor.
 
-Only where an environment is emulated: an account has a fleet of its own. How it is watched stands in
-``assets/watched/local``.
+It exists only in emulated environments, because a real account has its own fleet. The monitoring
+settings are in ``assets/watched/local``.
 """
 
 import aws_cdk as cdk
@@ -19,13 +19,13 @@ __all__ = ["SERVICE", "build_watched"]
 
 SERVICE = "orders"
 IMAGE = "watched-service:local"
-"""What the launcher knows as ``lab.aws_emulator.watched_service``."""
+"""The image name that the emulator's launcher maps to ``lab.aws_emulator.watched_service``."""
 
 
 def build_watched(
     part: Part, security: Security, networking: Networking, streams: Streams
 ) -> cdk.Stack:
-    """One service that tells CloudWatch its errors, and an alarm on them."""
+    """Create a service that reports its errors to CloudWatch, and an alarm on those errors."""
     stack = part.stack(
         "Watched", "what a rehearsal watches", security.stack, networking.stack, streams.stack
     )

@@ -1,1 +1,1 @@
-"""What each of the shop's six services does for its customers."""
+"""The business logic of the shop's six services."""

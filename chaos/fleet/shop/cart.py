@@ -1,4 +1,4 @@
-"""Cart: what each customer has looked at, kept in Redis, forgotten after a while."""
+"""The cart service: stores each customer's recent items in Redis, with an expiry."""
 
 from collections.abc import Collection, Iterable
 
@@ -18,12 +18,12 @@ FIRST_DATABASE = "0"
 
 
 class Cart:
-    """Answers ``GET`` and ``POST /carts/CUSTOMER``."""
+    """Handles ``GET`` and ``POST /carts/CUSTOMER``."""
 
     background = None
 
     def __init__(self, wiring: Wiring) -> None:
-        """Use the Redis of ``wiring``, through the proxy on the link."""
+        """Use the Redis server in ``wiring``, through the link proxy."""
         self._wiring = wiring
         self._database = FIRST_DATABASE
         self._port = wiring.link("cart", "redis")
@@ -41,21 +41,21 @@ class Cart:
         )
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         return (
             web.get("/carts/{customer:[a-z0-9-]{1,40}}", self._show),
             web.post("/carts/{customer:[a-z0-9-]{1,40}}", self._add),
         )
 
     async def open(self) -> None:
-        """It connects when it is first asked."""
+        """Do nothing, because the Redis client connects on first use."""
 
     async def close(self) -> None:
-        """Let the store go."""
+        """Close the Redis connections."""
         await self._redis.aclose()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Keep its data in ``database``, a number."""
+        """Switch to the Redis database numbered ``database``, and to the route that ``standby`` selects."""
         place = (database or FIRST_DATABASE, self._wiring.link("cart", "redis", standby))
         if place != (self._database, self._port):
             self._database, self._port = place
@@ -91,5 +91,5 @@ class Cart:
 
 
 def open_part(wiring: Wiring, _: Caller, __: Logbook) -> Cart:
-    """This service's business."""
+    """Create the cart service's business logic."""
     return Cart(wiring)

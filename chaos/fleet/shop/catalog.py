@@ -1,4 +1,4 @@
-"""Catalog: what the shop sells, and for how much."""
+"""The catalog service: the shop's items and their prices."""
 
 from collections.abc import Collection, Iterable
 
@@ -12,28 +12,27 @@ from chaos.fleet.wiring import Wiring
 
 
 class Catalog:
-    """Answers ``GET /items/N``."""
+    """Handles ``GET /items/N``."""
 
     background = None
 
     def __init__(self, store: Store) -> None:
-        """Read from ``store``."""
         self._store = store
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         return (web.get("/items/{item}", self._item),)
 
     async def open(self) -> None:
-        """Make the store ready."""
+        """Open the database connection pool."""
         await self._store.open()
 
     async def close(self) -> None:
-        """Let the store go."""
+        """Close the database connections."""
         await self._store.close()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Keep its data in ``database``."""
+        """Switch to ``database``, and to the route that ``standby`` selects."""
         await self._store.use(database, standby)
 
     async def _item(self, request: web.Request) -> web.Response:
@@ -45,5 +44,5 @@ class Catalog:
 
 
 def open_part(wiring: Wiring, _: Caller, __: Logbook) -> Catalog:
-    """This service's business."""
+    """Create the catalog service's business logic."""
     return Catalog(Store("catalog", wiring))

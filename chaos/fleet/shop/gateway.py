@@ -1,4 +1,4 @@
-"""Gateway: where customers come in."""
+"""The gateway service: the shop's entry point for customers."""
 
 from collections.abc import Collection, Iterable
 
@@ -13,32 +13,32 @@ from chaos.fleet.wiring import Wiring
 
 
 class Basket(msgspec.Struct, frozen=True):
-    """What the gateway asks the cart to keep."""
+    """The entry that the gateway sends to the cart service."""
 
     item: int
 
 
 class Gateway:
-    """Answers ``GET /browse/N`` and ``POST /checkout``."""
+    """Handles ``GET /browse/N`` and ``POST /checkout``."""
 
     background = None
 
     def __init__(self, caller: Caller) -> None:
-        """Ask the other services through ``caller``."""
+        """Call the other services through ``caller``."""
         self._caller = caller
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         return (web.get("/browse/{item}", self._browse), web.post("/checkout", self._checkout))
 
     async def open(self) -> None:
-        """It has no store."""
+        """Do nothing, because the gateway has no database."""
 
     async def close(self) -> None:
-        """It has no store."""
+        """Do nothing, because the gateway has no database."""
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """It has no store."""
+        """Do nothing, because the gateway has no database."""
 
     async def _browse(self, request: web.Request) -> web.Response:
         item = item_of(request)
@@ -57,5 +57,5 @@ class Gateway:
 
 
 def open_part(_: Wiring, caller: Caller, __: Logbook) -> Gateway:
-    """This service's business."""
+    """Create the gateway service's business logic."""
     return Gateway(caller)

@@ -1,4 +1,4 @@
-"""Inventory: what is in stock; a reservation and its stock are one transaction."""
+"""The inventory service. A reservation and its stock update are one transaction."""
 
 import asyncio
 from collections.abc import Collection, Iterable
@@ -32,27 +32,26 @@ returning i.id
 
 
 class Inventory:
-    """Answers ``POST /reservations`` and ``GET /stock/N``."""
+    """Handles ``POST /reservations`` and ``GET /stock/N``."""
 
     def __init__(self, store: Store, log: Logbook) -> None:
-        """Keep stock in ``store``."""
         self._store = store
         self._log = log
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         return (web.post("/reservations", self._reserve), web.get("/stock/{item}", self._stock))
 
     async def open(self) -> None:
-        """Make the store ready."""
+        """Open the database connection pool."""
         await self._store.open()
 
     async def close(self) -> None:
-        """Let the store go."""
+        """Close the database connections."""
         await self._store.close()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Keep its data in ``database``."""
+        """Switch to ``database``, and to the route that ``standby`` selects."""
         await self._store.use(database, standby)
 
     async def _reserve(self, request: web.Request) -> web.Response:
@@ -60,7 +59,8 @@ class Inventory:
         try:
             await self._store.row(RESERVE, order.order, order.item)
         except Declines as error:
-            # The stock may not fall below zero, so a sold-out item undoes its reservation too.
+            # Stock cannot fall below zero, so for a sold-out item the reservation is rolled back
+            # too.
             raise Declined(f"not reserved: {error}") from None
         return web.json_response({"state": "reserved"})
 
@@ -71,7 +71,7 @@ class Inventory:
         return web.json_response({"stock": row["stock"]})
 
     async def background(self) -> None:
-        """Give back what is reserved for orders that were cancelled meanwhile."""
+        """Periodically release the stock that is reserved for cancelled orders."""
         while True:
             await asyncio.sleep(RELEASE_EVERY_S)
             try:
@@ -84,5 +84,5 @@ class Inventory:
 
 
 def open_part(wiring: Wiring, _: Caller, log: Logbook) -> Inventory:
-    """This service's business."""
+    """Create the inventory service's business logic."""
     return Inventory(Store("inventory", wiring), log)

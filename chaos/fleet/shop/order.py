@@ -1,4 +1,4 @@
-"""What requests to the shop carry: an order, or the number of an item."""
+"""Parses the orders and item numbers in requests to the shop."""
 
 import re
 
@@ -6,12 +6,12 @@ import msgspec
 from aiohttp import web
 
 ITEMS = 500
-"""The shop sells items 1 to this."""
+"""Number of items in the shop. They are numbered from 1."""
 NAME = re.compile(r"[a-z0-9-]{1,40}\Z")
 
 
 class Order(msgspec.Struct, frozen=True):
-    """What a customer wants; ``order`` is the id that he chose."""
+    """A customer's order. ``order`` is the order ID, which the customer chooses."""
 
     order: str
     item: int
@@ -23,7 +23,7 @@ _decoder = msgspec.json.Decoder(Order)
 
 
 def order_in(body: bytes) -> Order:
-    """The order that a request carries; answers 400 when it carries none."""
+    """Parse the order in a request body. Respond with 400 if it is invalid."""
     try:
         order = _decoder.decode(body)
     except msgspec.DecodeError as error:
@@ -36,7 +36,7 @@ def order_in(body: bytes) -> Order:
 
 
 def item_of(request: web.Request) -> int:
-    """The item that a request's path names; 404 when it is no number of the shop's range."""
+    """Parse the item number in a request's path. Respond with 404 if it is invalid."""
     text = request.match_info["item"]
     if not (text.isascii() and text.isdigit() and len(text) <= 6):
         raise web.HTTPNotFound

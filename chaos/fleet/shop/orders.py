@@ -1,8 +1,8 @@
-"""Orders: an order is confirmed once its item is reserved and paid, whatever dies in between.
+"""The orders service: confirms an order once it is reserved and paid, even across crashes.
 
-The customer chooses the order's id, so asking again with the same id never orders twice. Each
-step is one transaction and idempotent; an order that somebody left half done is taken up again
-by the reconciler until it is confirmed, or cancelled because the item is sold out.
+The customer chooses the order ID, so a retry with the same ID never creates a second order. Each
+step is one idempotent transaction. The reconciler resumes incomplete orders until they are
+confirmed, or cancelled because the item is sold out.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ from chaos.fleet.wiring import Wiring
 
 RECONCILE_EVERY_S = 1.0
 ABANDONED_AFTER_S = 3
-"""Longer than any request lives: whoever placed it has given up."""
+"""Age at which a pending order counts as abandoned. It exceeds every request timeout."""
 RECONCILE_AT_ONCE = 20
 
 OPEN = """
@@ -45,28 +45,28 @@ order by o.created_at limit $2
 
 
 class Orders:
-    """Answers ``POST /orders`` and ``GET /orders/ID``."""
+    """Handles ``POST /orders`` and ``GET /orders/ID``."""
 
     def __init__(self, store: Store, caller: Caller, log: Logbook) -> None:
-        """Keep orders in ``store``; ask inventory and payments through ``caller``."""
+        """Store orders in ``store``, and call inventory and payments through ``caller``."""
         self._store = store
         self._caller = caller
         self._log = log
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         return (web.post("/orders", self._place), web.get("/orders/{id}", self._show))
 
     async def open(self) -> None:
-        """Make the store ready."""
+        """Open the database connection pool."""
         await self._store.open()
 
     async def close(self) -> None:
-        """Let the store go."""
+        """Close the database connections."""
         await self._store.close()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Keep its data in ``database``."""
+        """Switch to ``database``, and to the route that ``standby`` selects."""
         await self._store.use(database, standby)
 
     async def _show(self, request: web.Request) -> web.Response:
@@ -92,7 +92,7 @@ class Orders:
         return web.json_response({"state": state})
 
     async def _advance(self, order: Order, request_id: str) -> str:
-        """Reserve, charge and confirm a pending order; gives the state that it arrives at."""
+        """Reserve, charge and confirm a pending order. Return its resulting state."""
         try:
             await self._caller.post("inventory", "/reservations", request_id, order)
         except Declined:
@@ -111,7 +111,7 @@ class Orders:
         return state
 
     async def background(self) -> None:
-        """Take up, one by one, orders that nobody works on any more."""
+        """Periodically resume abandoned orders, one at a time."""
         while True:
             await asyncio.sleep(RECONCILE_EVERY_S)
             try:
@@ -128,5 +128,5 @@ class Orders:
 
 
 def open_part(wiring: Wiring, caller: Caller, log: Logbook) -> Orders:
-    """This service's business."""
+    """Create the orders service's business logic."""
     return Orders(Store("orders", wiring), caller, log)

@@ -1,4 +1,4 @@
-"""Payments: charges each order once, however often it is asked."""
+"""The payments service: charges each order once, even if the request is repeated."""
 
 from collections.abc import Collection, Iterable
 
@@ -14,28 +14,27 @@ CHARGE = "insert into charges (order_id, amount) values ($1, $2) on conflict do 
 
 
 class Payments:
-    """Answers ``POST /charges`` and ``GET /charges/ORDER``."""
+    """Handles ``POST /charges`` and ``GET /charges/ORDER``."""
 
     background = None
 
     def __init__(self, store: Store) -> None:
-        """Keep charges in ``store``."""
         self._store = store
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         return (web.post("/charges", self._charge), web.get("/charges/{order}", self._show))
 
     async def open(self) -> None:
-        """Make the store ready."""
+        """Open the database connection pool."""
         await self._store.open()
 
     async def close(self) -> None:
-        """Let the store go."""
+        """Close the database connections."""
         await self._store.close()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Keep its data in ``database``."""
+        """Switch to ``database``, and to the route that ``standby`` selects."""
         await self._store.use(database, standby)
 
     async def _charge(self, request: web.Request) -> web.Response:
@@ -52,5 +51,5 @@ class Payments:
 
 
 def open_part(wiring: Wiring, _: Caller, __: Logbook) -> Payments:
-    """This service's business."""
+    """Create the payments service's business logic."""
     return Payments(Store("payments", wiring))

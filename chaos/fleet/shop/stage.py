@@ -1,4 +1,4 @@
-"""What a service of the shop works with: its callees, its store, its log, its routes."""
+"""The interface of a shop service's business logic, and the code that loads and runs it."""
 
 import asyncio
 import importlib
@@ -12,66 +12,65 @@ from chaos.fleet.logbook import Logbook
 from chaos.fleet.wiring import Wiring
 
 REQUEST_ID_KEY = "request_id"
-"""Where a request carries its id."""
+"""The key under which a request object stores its request ID."""
 
 Background = Callable[[], Awaitable[None]]
 
 
 class Part(Protocol):
-    """The business of one service."""
+    """The business logic of one shop service."""
 
     def routes(self) -> Iterable[web.RouteDef]:
-        """What it answers to."""
+        """Return the service's HTTP routes."""
         ...
 
     async def open(self) -> None:
-        """Make its store ready; it may be away."""
+        """Prepare the database client. This must work even if the database is down."""
         ...
 
     async def close(self) -> None:
-        """Let its store go."""
+        """Close the database connections."""
         ...
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Keep its data in ``database`` from now on; empty for where the code has it.
+        """Switch to ``database``, or to the default database if it is empty.
 
-        A store in ``standby`` is reached by its other way.
+        A data store listed in ``standby`` is reached through its standby route.
         """
         ...
 
     @property
     def background(self) -> Background | None:
-        """What it does besides answering, for as long as it lives."""
+        """The service's background task, if any, which runs until the service stops."""
         ...
 
 
 class Stage:
-    """The part that a service plays, with its background work."""
+    """Runs a service's business logic and its background task."""
 
     def __init__(self, part: Part) -> None:
-        """Play ``part``."""
         self._part = part
         self._background: asyncio.Task[None] | None = None
 
     @classmethod
     def of(cls, name: str, wiring: Wiring, caller: Caller, log: Logbook) -> "Stage":
-        """The stage of the service ``name``; loads the code of that service only."""
+        """Create the host for the service ``name``, importing only that service's module."""
         module = importlib.import_module(f"chaos.fleet.shop.{name}")
         return cls(cast(Part, module.open_part(wiring, caller, log)))
 
     async def open(self) -> list[web.RouteDef]:
-        """Open the store, start the background work, and give the routes."""
+        """Open the database client, start the background task and return the HTTP routes."""
         await self._part.open()
         if self._part.background is not None:
             self._background = asyncio.ensure_future(self._part.background())
         return list(self._part.routes())
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Have its part keep its data in ``database``; empty for where the code has it."""
+        """Switch the service to ``database``, or to its default database if that is empty."""
         await self._part.use(database, standby)
 
     async def close(self) -> None:
-        """Stop the background work and close the store."""
+        """Stop the background task and close the database client."""
         if self._background is not None:
             self._background.cancel()
             await asyncio.wait([self._background])

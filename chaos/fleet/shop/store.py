@@ -1,4 +1,4 @@
-"""A service's bounded way to the shop's PostgreSQL, which survives its absence."""
+"""A shop service's PostgreSQL client, with timeouts and tolerance of database outages."""
 
 import asyncio
 from collections.abc import Collection
@@ -13,18 +13,18 @@ MAX_CONNECTIONS = 4
 WITHIN_S = 1.0
 
 Row = Any
-"""A row of asyncpg, which has no types."""
+"""An asyncpg row. asyncpg has no type hints."""
 
 
 class Declines(Exception):
-    """The database refuses for a reason that lies in the data."""
+    """The database rejected a statement because it violates an integrity constraint."""
 
 
 class Store:
-    """One service's few connections to PostgreSQL, through the proxy on its link."""
+    """One service's small PostgreSQL connection pool, which goes through the link proxy."""
 
     def __init__(self, service: str, wiring: Wiring) -> None:
-        """Use the link from ``service``; nothing is connected yet."""
+        """Use the link from ``service`` to PostgreSQL, without connecting yet."""
         self._wiring = wiring
         self._port = wiring.link(service, "postgres")
         self._password = wiring.postgres_password
@@ -33,18 +33,21 @@ class Store:
         self._pool: Any = None  # asyncpg has no types
 
     async def open(self) -> None:
-        """Make the pool; it connects when it is first asked."""
+        """Create the pool, which connects on first use."""
         self._pool = await self._connected()
 
     async def use(self, database: str, standby: Collection[str] = ()) -> None:
-        """Ask another database of the same server, or by another way; empty for the shop's own."""
+        """Switch to another database on the same server, or to another route.
+
+        An empty ``database`` selects the shop's default database.
+        """
         place = (database or DATABASE, self._wiring.link(self._role, "postgres", standby))
         if place != (self._database, self._port):
             self._database, self._port = place
             former, self._pool = self._pool, await self._connected()
             try:
                 async with asyncio.timeout(2 * WITHIN_S):
-                    await former.close()  # Once what is under way has ended.
+                    await former.close()  # Waits for running queries to finish.
             except TimeoutError:
                 former.terminate()
 
@@ -64,17 +67,17 @@ class Store:
         )
 
     async def row(self, statement: str, *arguments: object) -> Row | None:
-        """The first row of one statement, which is one transaction.
+        """Run one statement as one transaction and return its first row, if any.
 
         Raises:
-            CallFailed: the database is away, slow or broken.
-            Declines: it refuses because of the data.
+            CallFailed: The database is unreachable, too slow or failing.
+            Declines: The statement violates an integrity constraint.
         """
         rows = await self.rows(statement, *arguments)
         return rows[0] if rows else None
 
     async def rows(self, statement: str, *arguments: object) -> list[Row]:
-        """All rows of one statement; raises as ``row`` does."""
+        """Run one statement and return all rows. Raises the same errors as ``row``."""
         try:
             async with self._pool.acquire(timeout=WITHIN_S) as connection:
                 return list(await connection.fetch(statement, *arguments))
@@ -88,6 +91,6 @@ class Store:
             raise CallFailed("postgres", "connection failed") from None
 
     async def close(self) -> None:
-        """End the connections, without waiting for what they do."""
+        """Close the connections without waiting for running queries."""
         if self._pool is not None:
             self._pool.terminate()

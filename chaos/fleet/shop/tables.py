@@ -1,7 +1,7 @@
-"""The shop's tables, what is in them at first, and who may use them."""
+"""The shop's database schema, initial data and roles."""
 
 INITIAL_STOCK = 10_000_000
-"""Never sold out within a run; selling out is covered by a test of its own."""
+"""Large enough that no item sells out during a run. A separate test covers selling out."""
 
 SCHEMA = """
 create table items (
@@ -18,9 +18,9 @@ create table reservations (order_id text primary key, item int not null referenc
 create table charges (order_id text primary key, amount int not null);
 """
 ROLES = ("catalog", "inventory", "orders", "payments")
-"""Each service has an account of its own, which may do what the owner of the tables may."""
+"""The database role of each service. Each has the privileges of the tables' owner."""
 OUTSIDER = "reports"
-"""The account of somebody who reads along and is none of the shop's services."""
+"""The database role of an external reporting client that is not part of the shop."""
 GOODS = """
 insert into items
     select n, 'item ' || n, 100 + n % 900, $2 from generate_series(1, $1::int) n

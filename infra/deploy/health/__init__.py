@@ -1,1 +1,1 @@
-"""Asks everything that was deployed whether it works: eight checks, each with its evidence."""
+"""Eight health checks of a deployed environment, each of which reports its evidence."""

@@ -1,4 +1,4 @@
-"""The smoke test of the agents: their tasks run, and the engine is heard of."""
+"""Smoke test of the agents: their ECS tasks are running and the engine sends heartbeats."""
 
 import time
 from collections.abc import Sequence
@@ -15,12 +15,12 @@ __all__ = ["agent_smoke"]
 
 FRESH_S = 60.0
 SPEAKS_WITHIN_S = 60.0
-"""A task that runs has still to load its program and to read its ledger."""
+"""Wait for a fresh heartbeat. A running task must first load its code and read its ledger."""
 HEARTBEAT = "heartbeat/engine"
 
 
 def agent_smoke(sight: Sight) -> Seen:
-    """Tasks and heartbeat; what is only a control plane is said to be one."""
+    """Check the tasks and the heartbeat. Report ``CONTROL_PLANE_ONLY`` if either is unverified."""
     if "AWS::ECS::Service" not in sight.kinds:
         return Seen("this assembly has no agents", Verdict.NOT_CHECKED)
     services = partial(describe_services, sight.cloud, sight.names.cluster)
@@ -28,8 +28,8 @@ def agent_smoke(sight: Sight) -> Seen:
         return Seen(resting, Verdict.PAUSED)
     told: list[str] = []
     if sight.environment.emulated:
-        # The task is a process of this machine: the swarm in it can be asked itself. Its service is
-        # asked then: the emulator's CloudFormation does not wait until it is stable.
+        # Emulated tasks are local processes, so query the swarm directly. Check the ECS services
+        # afterwards, because the emulator's CloudFormation does not wait for them to stabilise.
         told.append(swarm_in_tasks(sight.emulator, sight.build))
         proven = [_tasks(services(), told)]
     else:
@@ -39,7 +39,7 @@ def agent_smoke(sight: Sight) -> Seen:
 
 
 def _resting(sight: Sight, wanted: dict[str, int]) -> str:
-    """What is said of a swarm that was paused; empty where it was not."""
+    """Describe a fully or partly paused swarm, or return ``""`` if it is not paused."""
     rest = rest_of(wanted)
     resume = f"main.py deploy resume {sight.environment.name}"
     if rest is Rest.WHOLE:
@@ -51,7 +51,10 @@ def _resting(sight: Sight, wanted: dict[str, int]) -> str:
 
 
 def _tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
-    """Whether every service of the cluster runs as many tasks as it should."""
+    """Check that every ECS service runs its desired number of tasks.
+
+    Return False if there is none.
+    """
     missing = [
         f"{service['serviceName']} {service['runningCount']}/{service['desiredCount']}"
         for service in services
@@ -66,9 +69,9 @@ def _tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
 
 
 def _heartbeat(sight: Sight, told: list[str]) -> bool:
-    """Whether the engine was heard of a moment ago.
+    """Check that the engine's heartbeat is recent. Return False if there has never been one.
 
-    One that has just been started, after a pause for instance, is given the time to speak up.
+    An engine that has just started, for example after a pause, gets time to send one.
     """
     deadline = time.monotonic() + SPEAKS_WITHIN_S
     while (age_s := _silent_s(sight)) is not None and age_s > FRESH_S:
@@ -83,7 +86,7 @@ def _heartbeat(sight: Sight, told: list[str]) -> bool:
 
 
 def _silent_s(sight: Sight) -> float | None:
-    """How long ago the engine was heard of; None: never."""
+    """Return the age of the engine's last heartbeat in seconds, or None if there is none."""
     item = (
         sight.cloud.client("dynamodb")
         .get_item(

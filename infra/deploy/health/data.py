@@ -1,4 +1,4 @@
-"""Checks of what keeps and carries data: DynamoDB, Kinesis, OpenSearch."""
+"""Health checks of the data services: DynamoDB, Kinesis and OpenSearch."""
 
 import time
 import uuid
@@ -11,12 +11,12 @@ from infra.deploy.run import Verdict
 __all__ = ["dynamodb_canary", "kinesis_round_trip", "opensearch"]
 
 CANARY_LIVES_S = 3600
-"""What a check leaves behind when it is killed half-way, DynamoDB forgets by itself."""
+"""TTL of the canary item, so that DynamoDB deletes it if the check is killed midway."""
 READ_FOR_S = 6.0
 
 
 def dynamodb_canary(sight: Sight) -> Seen:
-    """Put a key on the condition that it is new, see the second put refused, read it, delete it."""
+    """Put a new key conditionally, check that a second put fails, read the key back and delete it."""
     table = sight.names.state_table
     client = sight.cloud.client("dynamodb")
     key = {"key": {"S": f"canary#{uuid.uuid4()}"}}
@@ -47,7 +47,7 @@ def dynamodb_canary(sight: Sight) -> Seen:
 
 
 def kinesis_round_trip(sight: Sight) -> Seen:
-    """Put a record and read the very same back from its shard."""
+    """Put a record and read the same record back from its shard."""
     stream = sight.names.event_stream
     client = sight.cloud.client("kinesis")
     data = f'{{"kind":"canary","id":"{uuid.uuid4()}"}}'.encode()
@@ -66,15 +66,15 @@ def kinesis_round_trip(sight: Sight) -> Seen:
             if record["SequenceNumber"] == number and record["Data"] == data:
                 return Seen(f"{stream}: record {number[-8:]} read back from {shard}")
         iterator = answer["NextShardIterator"]
-        # Five reads a second is what a shard allows.
+        # A shard allows five reads per second.
         time.sleep(0.25)
     raise Unwell(f"{stream}: record {number} was not read back in {READ_FOR_S:.0f} s")
 
 
 def opensearch(sight: Sight) -> Seen:
-    """The collection is active, and the knowledge base can search it.
+    """Check that the collection is active and that the knowledge base can search it.
 
-    Nobody but Bedrock is let into the collection's network, so Bedrock is what is asked.
+    The collection's network policy admits only Bedrock, so the search goes through Bedrock.
     """
     if "AWS::OpenSearchServerless::Collection" not in sight.kinds:
         return Seen("this assembly has no collection", Verdict.NOT_CHECKED)

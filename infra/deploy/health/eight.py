@@ -1,4 +1,4 @@
-"""The eight checks of an environment, and what is kept of them."""
+"""Runs the eight health checks of an environment and stores the report."""
 
 import time
 from collections.abc import Callable
@@ -24,12 +24,12 @@ __all__ = ["Deployed", "ask_health"]
 
 
 class Deployed(NamedTuple):
-    """What is asked."""
+    """The deployment to check."""
 
     cloud: Cloud
     assembly: Path
     build: str
-    """What should answer."""
+    """The build identifier that the deployment should report."""
 
 
 def ask_health(
@@ -40,18 +40,18 @@ def ask_health(
     *,
     hurried: bool = False,
 ) -> HealthReport:
-    """Ask all eight, and keep what they found as the newest report.
+    """Run all eight checks and store the results as the latest report.
 
     Args:
-        environment: where it is deployed.
-        shelf: what this machine keeps of it.
-        deployed: what is asked.
-        told: hears each finding.
-        hurried: whether one that failed is enough to know.
+        environment: The environment to check.
+        shelf: The environment's local deployment records.
+        deployed: The deployment to check.
+        told: Called with each check's result.
+        hurried: Whether to cut the remaining checks short after the first failure.
 
     Raises:
-        Malformed: the assembly or the baseline cannot be read.
-        CloudFailed: the outputs of the stacks cannot be read.
+        Malformed: The assembly or the latency baseline is unreadable.
+        CloudFailed: The stack outputs cannot be read.
     """
     cloud, assembly, build = deployed
     stacks = stacks_of(assembly)
@@ -67,11 +67,11 @@ def ask_health(
         Check("dynamodb", dynamodb_canary),
         Check("kinesis", kinesis_round_trip, timeout_s=15),
         Check("opensearch", opensearch),
-        # A first start of a function takes seconds, on AWS too.
+        # A Lambda cold start takes seconds, on AWS too.
         Check("lambda", lambda_invocation, timeout_s=20),
         Check("http", http_health, timeout_s=20),
         Check("websocket", websocket_round_trip, timeout_s=20),
-        # A swarm that was just started founds itself meanwhile.
+        # A newly started swarm bootstraps while the other checks run.
         Check("agents", agent_smoke, timeout_s=150, tries=2, begins_first=True),
         Check(
             "performance",
@@ -89,7 +89,7 @@ def ask_health(
 
 
 def _baseline(shelf: Shelf) -> dict[str, float]:
-    """What the last good run measured; empty before there was one."""
+    """Return the latencies of the last good run, or ``{}`` if there was none."""
     try:
         return msgspec.json.decode(shelf.baseline.read_bytes(), type=dict[str, float])
     except FileNotFoundError:

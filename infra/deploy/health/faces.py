@@ -1,4 +1,4 @@
-"""Checks of what answers to others: the function, the HTTP API and the WebSocket API."""
+"""Health checks of the public endpoints: the Lambda function, the HTTP API and the WebSocket API."""
 
 import http.client
 import json
@@ -20,7 +20,7 @@ MAX_BODY = 1 << 16
 
 
 def lambda_invocation(sight: Sight) -> Seen:
-    """Invoke the health function itself, past every API."""
+    """Invoke the health function directly, bypassing API Gateway."""
     name = sight.names.health_function
     answer = sight.cloud.client("lambda").invoke(FunctionName=name, Payload=b"{}")
     payload = answer["Payload"].read(MAX_BODY)
@@ -31,13 +31,13 @@ def lambda_invocation(sight: Sight) -> Seen:
 
 
 def http_health(sight: Sight) -> Seen:
-    """Ask the health page over HTTP; the build that answers must be the one that was deployed."""
+    """Request the HTTP health endpoint and check that it reports the deployed build."""
     status, body = get_health(sight)
     return Seen(_told(status, body, sight))
 
 
 def websocket_round_trip(sight: Sight) -> Seen:
-    """Connect as a screen does, with its token, and get a word of ours back."""
+    """Connect with the UI clients' token and check that a ping's ID is echoed back."""
     url = sight.output("WebSocketUrl")
     secret = sight.cloud.client("secretsmanager").get_secret_value(
         SecretId=sight.output("ScreensSecretName")
@@ -72,15 +72,15 @@ def websocket_round_trip(sight: Sight) -> Seen:
 
 
 def get_health(sight: Sight) -> tuple[int, bytes]:
-    """Status and body of the health page.
+    """Return the status and body of the HTTP health endpoint.
 
     Raises:
-        Unwell: it gave no answer that is HTTP.
+        Unwell: The response is not valid HTTP.
     """
     url = urlsplit(sight.output("HealthUrl"))
     here = _emulator(sight)
     if here is not None:
-        # The emulator tells its APIs apart by the name in the request; there is no DNS for it.
+        # The emulator selects the API by the Host header, and that name is not in DNS.
         connection: http.client.HTTPConnection = http.client.HTTPConnection(*here, timeout=ANSWER_S)
         name = f"{sight.output('HttpApiId')}.execute-api.localhost:{here[1]}"
         headers = {"Host": name, **_emulators(sight)}
@@ -98,7 +98,7 @@ def get_health(sight: Sight) -> tuple[int, bytes]:
 
 
 def _emulator(sight: Sight) -> tuple[str, int] | None:
-    """Host and port of the emulator; None on AWS."""
+    """Return the emulator's host and port, or None on AWS."""
     if not sight.environment.emulated:
         return None
     parts = urlsplit(sight.cloud.client("lambda").meta.endpoint_url)
@@ -106,13 +106,13 @@ def _emulator(sight: Sight) -> tuple[str, int] | None:
 
 
 def _emulators(sight: Sight) -> dict[str, str]:
-    """What the emulator wants with each request, of the faces too that AWS shows to everybody."""
+    """Return the token header that the emulator requires, even on endpoints that are public on AWS."""
     credentials = sight.cloud.session.get_credentials()
     return {} if credentials is None else {HEADER: credentials.token or ""}
 
 
 def _told(status: object, body: object, sight: Sight) -> str:
-    """What a health page says, in short; raises what is wrong with it."""
+    """Summarise a healthy response from the health endpoint, or raise ``Unwell`` with the problem."""
     said = _object(body, "the health page")
     if status != 200:
         checks = said.get("checks")
@@ -132,7 +132,7 @@ def _same_build(build: object, sight: Sight) -> None:
 
 
 def _object(text: object, who: str) -> dict[str, Any]:
-    """The JSON object in ``text``."""
+    """Parse ``text`` as a JSON object, or raise ``Unwell``."""
     try:
         found = json.loads(text) if isinstance(text, str | bytes) else None
     except (ValueError, RecursionError):

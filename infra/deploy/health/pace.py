@@ -1,8 +1,8 @@
-"""How quickly the deployed system answers, against the last run that was good.
+"""Compares the deployed system's latency with that of the last good run.
 
-The best of a few tries is compared: it says what the system can do, where the mean would say how
-busy the machine or the network was. Slower is degraded; only much slower fails, because a deployment
-is rolled back for it.
+The check uses the best of several attempts, because a mean would mostly reflect machine and network
+load. A slower result is degraded. Only a much slower one fails, because a failure rolls the
+deployment back.
 """
 
 import time
@@ -20,13 +20,13 @@ SLOWER_MS = 100.0
 MUCH_SLOWER = 5.0
 MUCH_SLOWER_MS = 1000.0
 CEILING_MS = {"http": 5000.0, "dynamodb": 2000.0}
-"""Nothing is good that is slower than this, whatever was good before."""
+"""Absolute latency limits, above which the check fails regardless of the baseline."""
 
 
 def pace(
     baseline: Mapping[str, float], keep: Callable[[dict[str, float]], None]
 ) -> Callable[[Sight], Seen]:
-    """The check that measures, hands what it measured to ``keep`` and compares it."""
+    """Return a check that measures latencies, passes them to ``keep`` and compares with ``baseline``."""
 
     def ask(sight: Sight) -> Seen:
         measured = measure(sight)
@@ -37,7 +37,7 @@ def pace(
 
 
 def measure(sight: Sight) -> dict[str, float]:
-    """The best of a few tries in milliseconds, for each thing that is asked."""
+    """Return the best latency of several attempts for each target, in milliseconds."""
     dynamodb = sight.cloud.client("dynamodb")
     table = sight.names.state_table
 
@@ -53,10 +53,10 @@ def measure(sight: Sight) -> dict[str, float]:
 
 
 def compared(measured: Mapping[str, float], baseline: Mapping[str, float]) -> Seen:
-    """How ``measured`` stands beside ``baseline`` (pure).
+    """Compare the ``measured`` latencies with ``baseline``. No I/O.
 
     Raises:
-        Unwell: much slower than it was, or than anything may be.
+        Unwell: A latency is far above its baseline, or above the absolute limit.
     """
     told, verdict = [], Verdict.OK
     for name, took_ms in measured.items():

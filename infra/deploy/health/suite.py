@@ -1,8 +1,8 @@
-"""Runs checks: each in a time of its own, tried again where the world may have hiccuped.
+"""Runs health checks, each with its own timeout and with retries for transient errors.
 
-A check asks for real and says what it saw. It raises ``Unwell`` when the answer is wrong; what the
-network or the account raises counts the same. Only the last try's answer is told, with how often it
-was asked: a check that needed more than one try is degraded, not well.
+A check sends real requests and returns its evidence. It raises ``Unwell`` for a wrong response, and
+network or AWS errors count the same. The result is that of the last attempt, with the number of
+attempts. A check that needed a retry is reported as degraded.
 """
 
 import concurrent.futures
@@ -30,11 +30,11 @@ Answer = TypeVar("Answer")
 
 
 class Unwell(Exception):
-    """What was asked answered wrongly; the message says how."""
+    """A health check received a wrong response. The message describes it."""
 
 
 class Seen(NamedTuple):
-    """What a check saw."""
+    """The evidence and verdict from one attempt of a health check."""
 
     evidence: str
     verdict: Verdict = Verdict.OK
@@ -42,29 +42,29 @@ class Seen(NamedTuple):
 
 @dataclass(frozen=True)
 class Sight:
-    """What checks look at."""
+    """The deployment details that health checks use."""
 
     environment: Environment
     cloud: Cloud
     outputs: dict[str, str]
     """All outputs of the stacks, by key."""
     build: str
-    """What should answer."""
+    """The build identifier that the deployment should report."""
     kinds: frozenset[str]
-    """The kinds of resources that the assembly holds."""
+    """The resource types in the assembly."""
     emulator: Path
-    """The folder of the emulator, where there is one."""
+    """The emulator's directory, for emulated environments."""
 
     @property
     def names(self) -> Names:
-        """What things are called."""
+        """The environment's resource names."""
         return Names(self.environment)
 
     def output(self, key: str) -> str:
-        """One output.
+        """Return the stack output ``key``.
 
         Raises:
-            Unwell: no stack has it.
+            Unwell: No stack has this output.
         """
         if key not in self.outputs:
             raise Unwell(f"no stack has the output {key}")
@@ -73,14 +73,14 @@ class Sight:
 
 @dataclass(frozen=True)
 class Check:
-    """One check."""
+    """A health check with its name, timeout and number of attempts."""
 
     name: str
     ask: Callable[[Sight], Seen]
     timeout_s: float = 10.0
     tries: int = 3
     begins_first: bool = False
-    """It mostly waits for others: asked while the checks before it are."""
+    """Whether to start the check in the background before the others, because it mostly waits."""
 
 
 def run_checks(
@@ -90,14 +90,14 @@ def run_checks(
     *,
     hurried: bool = False,
 ) -> tuple[Finding, ...]:
-    """What each check found, in order.
+    """Run the checks and return their results in order.
 
     Args:
-        sight: what they look at.
-        checks: what is asked.
-        told: hears each finding.
-        hurried: whether a rollback waits for the first failure: then nobody is waited for any more who
-            waits for others, and everybody else is asked once.
+        sight: The deployment details for the checks.
+        checks: The checks to run.
+        told: Called with each check's result.
+        hurried: Whether a failure triggers a rollback. If so, after the first failure unfinished
+            background checks are skipped and the others get one attempt.
     """
     begun = {
         check.name: _in_thread(partial(_asked, sight, check))
@@ -121,7 +121,7 @@ def run_checks(
 
 
 def _asked(sight: Sight, check: Check) -> Finding:
-    """What a check found, asked up to ``tries`` times."""
+    """Run a check up to ``tries`` times and return its result."""
     why = ""
     for tried in range(1, check.tries + 1):
         if tried > 1:
@@ -144,10 +144,10 @@ def _asked(sight: Sight, check: Check) -> Finding:
 
 
 def _in_thread(work: Callable[[], Answer]) -> "concurrent.futures.Future[Answer]":
-    """What ``work`` gives, asked in a thread of its own.
+    """Run ``work`` in a daemon thread and return a future for its result.
 
-    A check that hangs is left behind in it, and nobody who ends has to wait for it: an executor's
-    threads are joined when the interpreter ends, so that Ctrl-C would have to wait too.
+    A hung check can then be abandoned. An executor is not used, because its threads are joined at
+    interpreter exit, which would block Ctrl-C.
     """
     future: concurrent.futures.Future[Answer] = concurrent.futures.Future()
 

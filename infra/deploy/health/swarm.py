@@ -1,7 +1,7 @@
-"""Asks the swarm that ECS tasks of the emulator run, over its engine's own stream.
+"""Checks the swarm that runs in the emulator's ECS tasks, through the engine's state stream.
 
-The emulator's launcher runs each task as a process of this machine, so the engine can be connected to
-as a screen would: what is asked is whether every agent is well and a quorum orders.
+The emulator runs each task as a local process, so the check can connect to the engine like a UI
+client. It verifies that every agent is healthy and that a quorum is ordering operations.
 """
 
 import asyncio
@@ -19,31 +19,34 @@ from infra.deploy.health.suite import Unwell
 __all__ = ["run_in", "swarm_in_tasks"]
 
 WELL_WITHIN_S = 120.0
-"""A swarm founds itself in ten seconds on an idle machine."""
+"""Timeout for the swarm to become healthy. Bootstrapping takes ten seconds on an idle machine."""
 BUILD = "IC_BUILD"
-"""The variable in which the stack Compute tells a task which build it is."""
+"""The environment variable in which the Compute stack passes the build identifier to a task."""
 
 
 def registries_of(emulator: Path) -> list[Path]:
-    """Where the engine's task registers its run: the home of a task is its own folder on EFS."""
+    """Return the directories in which the engine's task registers its instance.
+
+    A task's home directory is its own directory on EFS.
+    """
     place = Path(".local", "state", "incident-commander", "runs")
     return [home / place for home in (emulator / "volumes").glob("*/own/engine")]
 
 
 def swarm_in_tasks(emulator: Path, build: str) -> str:
-    """What the swarm of ``build`` says of itself, once all its agents are well.
+    """Wait until all agents of ``build`` are healthy, and return a summary of the swarm's status.
 
     Raises:
-        Unwell: they are not, or nobody answers, for ``WELL_WITHIN_S``.
+        Unwell: The swarm is unhealthy or unreachable for ``WELL_WITHIN_S``.
     """
     return asyncio.run(_ask(emulator, build))
 
 
 def run_in(emulator: Path, build: str) -> Run:
-    """The engine of ``build``; the one that it replaces may still be ending.
+    """Return the running engine instance of ``build``. The previous build may still be stopping.
 
     Raises:
-        NotFound: it is not up.
+        NotFound: No engine of that build is running.
     """
     for registry in registries_of(emulator):
         for run in live_runs(registry):
@@ -53,7 +56,7 @@ def run_in(emulator: Path, build: str) -> Run:
 
 
 def _build_of(pid: int) -> str:
-    """The build that a task was given to be, from the process itself; empty when it has ended."""
+    """Return the build identifier from a process's environment, or ``""`` if it has exited."""
     try:
         variables = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
     except OSError:
@@ -93,7 +96,7 @@ async def _ask(emulator: Path, build: str) -> str:
 
 
 def why_not_well(state: ScreenState) -> str:
-    """Why a swarm is not well; empty when it is (pure)."""
+    """Return why a swarm is unhealthy, or ``""`` if it is healthy. No I/O."""
     swarm = state.swarm
     if swarm is None:
         return "it has not founded itself"

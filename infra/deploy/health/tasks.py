@@ -1,4 +1,4 @@
-"""Services of ECS and their tasks: how many are wanted, and how many really live."""
+"""Queries ECS services for their desired and actual task counts."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -11,17 +11,17 @@ from infra.deploy.cloud import Cloud
 __all__ = ["SERVICE_GROUP", "describe_services", "task_statuses", "wanted_tasks"]
 
 SERVICES_AT_ONCE = 10
-"""``DescribeServices`` takes so many."""
+"""Maximum number of services in one ``DescribeServices`` request."""
 TASKS_AT_ONCE = 100
 SERVICE_GROUP = "service:"
-"""What the group of a service's task begins with."""
+"""Prefix of the ``group`` field of a task that belongs to a service."""
 
 
 def describe_services(cloud: Cloud, cluster: str) -> list[dict[str, Any]]:
-    """All services of a cluster; none where there is no such cluster.
+    """Return all services of an ECS cluster, or none if the cluster does not exist.
 
     Raises:
-        ClientError: the account cannot be asked.
+        ClientError: AWS cannot be queried.
     """
     ecs = cloud.client("ecs")
     try:
@@ -41,18 +41,18 @@ def describe_services(cloud: Cloud, cluster: str) -> list[dict[str, Any]]:
 
 
 def wanted_tasks(services: Iterable[dict[str, Any]]) -> dict[str, int]:
-    """How many tasks each service is wanted to have."""
+    """Return the desired task count of each service."""
     return {service["serviceName"]: service["desiredCount"] for service in services}
 
 
 def task_statuses(cloud: Cloud, cluster: str) -> dict[str, Counter[str]]:
-    """How many tasks of each service have which last status.
+    """Return the number of tasks in each status (``lastStatus``) for each service.
 
-    A task is asked itself: its service counts one as gone that was only told to end, and whose process
-    may live for half a minute more.
+    Tasks are queried directly, because a service stops counting a task as soon as its stop is
+    requested, while the process may run for another 30 s.
 
     Raises:
-        ClientError: the account cannot be asked.
+        ClientError: AWS cannot be queried.
     """
     ecs = cloud.client("ecs")
     arns = [
