@@ -1,4 +1,4 @@
-"""The laboratory: what measures, simulates and judges the product. No running fleet loads it."""
+"""Benchmarks, simulators and evaluation tools. Production code never imports this package."""
 
 from engine.former_names import install
 

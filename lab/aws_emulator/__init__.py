@@ -1,4 +1,4 @@
-"""AWS on loopback: the emulator ``ministack``, what it lacks, and a launcher for ECS tasks.
+"""Local AWS emulator: ``ministack``, extensions for what it lacks, and an ECS task launcher.
 
-It runs as a process of its own, which ``infra.localaws`` starts, finds and ends.
+The emulator runs as a separate process on loopback, which ``infra.localaws`` starts, finds and stops.
 """

@@ -1,9 +1,9 @@
-"""The private net of tasks, for which loopback stands in: each task has an address of its own in 127.0.0.0/8.
+"""Emulation of the tasks' private network: each task gets its own address in 127.0.0.0/8.
 
-Linux answers at all of them without being asked to. So tasks listen on the same ports as they would in
-a net of their own, a name of the internal domain stands for an address of loopback, and what a task
-would listen on to all of its net is that one address: nothing is reachable from outside. Who may
-reach whom, which an account's security groups decide, nobody decides here.
+Linux routes that whole range to loopback without configuration, so tasks can listen on the same
+ports as in a real VPC. Internal domain names resolve to loopback addresses, and ``0.0.0.0`` is
+replaced by the task's own address, so nothing is reachable from outside. Security groups are not
+enforced.
 """
 
 import re
@@ -19,19 +19,19 @@ MOST = 254
 
 
 class Addresses:
-    """One emulator's part of loopback."""
+    """Allocator of loopback addresses for the tasks of one emulator."""
 
     def __init__(self, port: int) -> None:
-        """``port`` is the emulator's: two of one machine have two, and thus never the same addresses."""
+        """Derive the subnet from the emulator's ``port``, so that two emulators never collide."""
         self._net = f"127.{port >> 8}.{port & 255}"
         self._places: dict[str, int] = {}
         self._lock = threading.Lock()
 
     def of(self, name: str) -> str:
-        """The address of the tasks called ``name``: one runs at a time.
+        """Return the address of the task called ``name``. One such task runs at a time.
 
         Raises:
-            ValueError: there are too many names.
+            ValueError: No address is left in the subnet.
         """
         with self._lock:
             place = self._places.setdefault(name, len(self._places) + 1)
@@ -40,6 +40,9 @@ class Addresses:
         return f"{self._net}.{place}"
 
     def here(self, word: str, task: str) -> str:
-        """``word`` of the task called ``task`` with addresses of loopback in it."""
+        """Replace ``0.0.0.0`` and internal host names in ``word`` with loopback addresses.
+
+        ``0.0.0.0`` becomes the address of ``task``.
+        """
         word = EVERY_INTERFACE.sub(self.of(task), word) if "0.0.0.0" in word else word  # noqa: S104
         return INTERNAL_NAME.sub(lambda found: self.of(found[1]), word)

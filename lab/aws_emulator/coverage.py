@@ -1,8 +1,8 @@
-"""What of AWS the emulator really does, service by service: one table, and a probe behind each line.
+"""Table of how completely each AWS service is emulated.
 
-``tests/aws/test_coverage.py`` asks a running emulator about every line, so the table cannot go on
-claiming what a new version does differently. A health check of a service that is not ``REAL`` may
-say ``control-plane-only``, and never green.
+``tests/aws/test_coverage.py`` checks every row against a running emulator, so the table stays
+correct across versions. A health check of a service that is not ``REAL`` may report
+``control-plane-only`` but never green.
 """
 
 from dataclasses import dataclass
@@ -12,25 +12,25 @@ __all__ = ["COVERAGE", "Coverage", "Depth"]
 
 
 class Depth(StrEnum):
-    """How far down a service is there."""
+    """How completely an AWS service is emulated."""
 
     REAL = "real"
-    """What is done has its effect."""
+    """API calls have their real effect."""
     CONTROL_PLANE_ONLY = "control-plane-only"
-    """Things can be made, listed and changed; nothing stands behind them."""
+    """Resources can be created, listed and changed, but they do nothing."""
     ABSENT = "absent"
-    """Every call is refused."""
+    """Every API call is rejected."""
 
 
 @dataclass(frozen=True)
 class Coverage:
-    """One service."""
+    """The emulator's support for one AWS service."""
 
     service: str
-    """Its name in boto3."""
+    """The service's name in boto3."""
     depth: Depth
     what: str
-    """What happens, or what does not."""
+    """Description of what is and is not emulated."""
 
 
 COVERAGE = {
@@ -58,4 +58,4 @@ COVERAGE = {
         Coverage("application-autoscaling", Depth.ABSENT, "nothing scales by itself"),
     )
 }
-"""By the service's name in boto3."""
+"""Emulator support for each AWS service, keyed by its boto3 name."""

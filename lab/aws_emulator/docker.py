@@ -1,4 +1,4 @@
-"""Docker's Python library, as far as ministack imports it, with the launcher behind it."""
+"""A replacement for the parts of the Docker SDK that ministack imports, backed by the launcher."""
 
 import sys
 from pathlib import Path
@@ -11,9 +11,10 @@ __all__ = ["install_docker"]
 
 
 def install_docker(folder: Path, addresses: Addresses, token: str = "") -> Launcher:
-    """Be the module ``docker`` of this process; tasks live below ``folder`` and at ``addresses``, and know ``token``.
+    """Register a fake ``docker`` module in this process and return its launcher.
 
-    An installed Docker library is hidden, so that no daemon of this machine ever takes part.
+    Tasks keep their files below ``folder``, use ``addresses`` and receive ``token``. An installed
+    Docker SDK is hidden, so a local Docker daemon is never used.
     """
     launcher = Launcher(folder, addresses, token)
     docker, errors = ModuleType("docker"), ModuleType("docker.errors")

@@ -1,9 +1,9 @@
-"""SSM documents of our own, which ministack does not know, and which really run here.
+"""Support for custom SSM documents, which ministack lacks.
 
-A document's ``aws:runShellScript`` steps are filled in with the parameters of the call and handed to
-``AWS-RunShellScript``, which ministack runs inside the instance. Parameters are checked as AWS does
-it, because they end up in a shell: one that no ``allowedPattern`` or ``allowedValues`` of the document
-fits is refused (AWS Systems Manager user guide, "Data elements and parameters").
+The call's parameters are substituted into the document's ``aws:runShellScript`` steps, and the
+result is passed to ``AWS-RunShellScript``, which ministack runs inside the instance. Because
+parameters end up in a shell, they are validated as on AWS: a value that violates ``allowedPattern``
+or ``allowedValues`` is rejected (AWS Systems Manager user guide, "Data elements and parameters").
 """
 
 import json
@@ -21,12 +21,12 @@ __all__ = ["BadParameters", "Content", "Documents", "install", "read_content", "
 SHELL = "AWS-RunShellScript"
 MAX_DOCUMENTS = 500
 MAX_CONTENT = 64 * 1024
-"""The size that AWS allows for a document."""
+"""Maximum document size that AWS allows."""
 _PLACE = re.compile(r"\{\{\s*([A-Za-z0-9_]{1,64})\s*\}\}")
 
 
 class Parameter(msgspec.Struct, frozen=True, rename="camel"):
-    """What a document asks for."""
+    """A parameter that an SSM document declares."""
 
     type: str
     default: str | None = None
@@ -39,7 +39,7 @@ class _Inputs(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Step(msgspec.Struct, frozen=True, rename="camel"):
-    """One step; only shell scripts can be run."""
+    """A step of an SSM document. Only shell script steps are supported."""
 
     name: str
     action: str
@@ -47,7 +47,7 @@ class Step(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Content(msgspec.Struct, frozen=True, rename="camel"):
-    """A command document, schema 2.2."""
+    """An SSM command document, schema version 2.2."""
 
     schema_version: str
     main_steps: tuple[Step, ...]
@@ -56,14 +56,14 @@ class Content(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class BadParameters(ValueError):
-    """A document cannot be run with these parameters."""
+    """The given parameters are invalid for the SSM document."""
 
 
 def read_content(text: str) -> Content:
-    """A document from JSON.
+    """Parse an SSM command document from JSON.
 
     Raises:
-        ValueError: it is too long, is none, or does what cannot be done here.
+        ValueError: The text is too long, is not a command document, or has an unsupported step.
     """
     if len(text) > MAX_CONTENT:
         raise ValueError(f"a document has at most {MAX_CONTENT} characters")
@@ -78,10 +78,10 @@ def read_content(text: str) -> Content:
 
 
 def script_of(content: Content, given: Mapping[str, list[str]]) -> list[str]:
-    """The lines that a document runs with the parameters ``given``.
+    """Return the document's shell commands with the parameters ``given`` substituted.
 
     Raises:
-        BadParameters: one is unknown, missing, or not allowed.
+        BadParameters: A parameter is unknown, missing or not allowed.
     """
     unknown = sorted(set(given) - set(content.parameters))
     if unknown:
@@ -113,13 +113,13 @@ def _checked(name: str, parameter: Parameter, given: list[str] | None) -> str:
 
 
 class Documents:
-    """The documents of one emulator, and the answers to questions about them."""
+    """Store and API handler for the custom SSM documents of one emulator."""
 
     def __init__(self) -> None:
         self._contents: dict[str, tuple[Content, str]] = {}
 
     async def answer(self, request: Request) -> Answer | None:
-        """The answer to a request that is about our documents; None for every other one."""
+        """Handle a request that manages documents. Return None for any other request."""
         action = request.action
         if action == "ListDocuments":
             names = [{"Name": name} for name in sorted(self._contents)]
@@ -140,7 +140,7 @@ class Documents:
         return json_answer(200, {"Document": self._described(name)})
 
     def rewrite(self, request: Request) -> Request | Answer:
-        """A command that runs a document of ours, as the shell command that it amounts to."""
+        """Translate a ``SendCommand`` for a custom document into one for ``AWS-RunShellScript``."""
         name = str(request.data.get("DocumentName", ""))
         if request.action != "SendCommand" or name not in self._contents:
             return request
@@ -184,7 +184,7 @@ def _refusal(code: str, message: str) -> Answer:
 
 
 def install() -> Documents:
-    """Let the emulator's SSM know documents."""
+    """Add support for custom documents to the emulator's SSM service."""
     documents = Documents()
     intercept("ssm", documents.answer, documents.rewrite)
     return documents

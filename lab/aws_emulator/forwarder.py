@@ -1,7 +1,7 @@
-"""A tunnel as an ECS task: what Systems Manager forwards on AWS, this one forwards itself.
+"""A TCP forwarder that runs as an ECS task and replaces Systems Manager port forwarding.
 
-``python -m lab.aws_emulator.forwarder FROM TO``, both as ``HOST:PORT``. It listens where the caller's end of
-the tunnel would be, which is this very machine.
+Usage: ``python -m lab.aws_emulator.forwarder FROM TO``, both as ``HOST:PORT``. It listens at the
+client's end of the tunnel, which is on the same machine.
 """
 
 import asyncio
@@ -12,7 +12,7 @@ PIECE = 1 << 16
 
 
 async def _carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Pass on what comes until it ends."""
+    """Copy bytes from ``reader`` to ``writer`` until the stream ends."""
     with suppress(OSError):
         while piece := await reader.read(PIECE):
             writer.write(piece)

@@ -1,11 +1,10 @@
-"""Runs what the emulator would give to Docker as plain processes of this machine.
+"""A launcher that runs the emulator's containers as plain local processes.
 
-The emulator asks for containers through Docker's Python library, where there is one. We are that
-library, as far as it is asked: an image that we know stands for a program of this repository, a
-container is a process with its own log, and a volume is a folder. So an ECS task of the emulator
-really runs, really ends with an exit code, and is really replaced; and an EC2 instance has a shell in
-which an SSM command really runs. What containers isolate is not: tasks share the machine and its
-loopback (``lab.aws_emulator.addresses``), and run as whoever started the emulator.
+The emulator starts containers through the Docker SDK. This module implements the calls that it
+uses: a known image maps to a program in this repository, a container is a process with its own log,
+and a volume is a directory. ECS tasks therefore really run, exit and get replaced, and SSM commands
+run in a real shell. There is no isolation: tasks share the machine and its loopback interface
+(``lab.aws_emulator.addresses``) and run as the user who started the emulator.
 """
 
 import contextlib
@@ -28,22 +27,22 @@ __all__ = ["Container", "Launcher", "NotFound", "UnknownImage"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 KEPT_AFTER_END = 64
-"""Ended containers that are still known, for whoever asks how they ended."""
+"""Number of exited containers that are retained so that their exit codes can be queried."""
 FOLLOW_EVERY_S = 0.1
 EXEC_WITHIN_S = 300.0
 DOCKERS_HOST = "host.docker.internal"
 IMAGES_FOLDER = "/app"
-"""Where our image has what it is made of: here, this repository."""
+"""Application directory inside our image. The emulator maps it to this repository."""
 NAME = "com.amazonaws.ecs.container-name"
 ADDRESS = {"NetworkSettings": {"Networks": {"loopback": {"IPAddress": "127.0.0.1"}}}}
 
 
 class NotFound(Exception):
-    """Nothing of this name or id is known."""
+    """No container or image has this name or ID."""
 
 
 class UnknownImage(NotFound):
-    """No program of ours stands for this image."""
+    """The image is not mapped to a local program."""
 
 
 def _our_program() -> tuple[str, ...]:
@@ -60,21 +59,21 @@ def _forwarder() -> tuple[str, ...]:
 
 IMAGES: Mapping[str, Callable[[], tuple[str, ...]]] = {
     "incident-commander": _our_program,
-    # What a rehearsal watches.
+    # The service that a deployment rehearsal monitors.
     "watched-service": _watched_service,
-    # By which screens reach the engine.
+    # The tunnel through which UI clients reach the engine.
     "tunnel": _forwarder,
-    # An instance's image: it has a shell, and its command is all that runs.
+    # Image for EC2 instances. It has no entrypoint, so only the given command runs.
     "shell": lambda: (),
 }
-"""The program that stands for an image, by the last part of the image's repository."""
+"""The local program for each image, keyed by the last part of the repository name."""
 
 
 def program_of(image: str) -> tuple[str, ...]:
-    """The first words of what an image runs.
+    """Return the entrypoint command of an image.
 
     Raises:
-        UnknownImage: it is none of ours; says which are.
+        UnknownImage: The image is not supported. The message lists the supported images.
     """
     name = image.rpartition("/")[2].partition("@")[0].partition(":")[0]
     if name not in IMAGES:
@@ -84,7 +83,7 @@ def program_of(image: str) -> tuple[str, ...]:
 
 @dataclass
 class Container:
-    """One process, as Docker's library would show it."""
+    """A local process with the interface of a Docker SDK container."""
 
     id: str
     name: str
@@ -98,19 +97,19 @@ class Container:
 
     @property
     def status(self) -> str:
-        """``running`` or ``exited``."""
+        """The container's state: ``running`` or ``exited``."""
         return "running" if self.process.poll() is None else "exited"
 
     def reload(self) -> None:
-        """Nothing to do: ``status`` is always the present one."""
+        """Do nothing, because ``status`` is always current."""
 
     def wait(self) -> dict[str, int]:
-        """How it ended; a signal counts as 128 + its number, as in Docker."""
+        """Wait for the exit code. A signal is reported as 128 plus its number, as in Docker."""
         code = self.process.wait()
         return {"StatusCode": 128 - code if code < 0 else code}
 
     def stop(self, timeout: float = 10) -> None:
-        """Ask it to end, wait, then kill all that it started in its session."""
+        """Send SIGTERM to the process group, then SIGKILL after ``timeout`` seconds."""
         self._signal(signal.SIGTERM)
         try:
             self.process.wait(timeout)
@@ -119,14 +118,14 @@ class Container:
             self.process.wait()
 
     def remove(self, *, v: bool = False, force: bool = False) -> None:
-        """Forget it.
+        """Remove the container from the launcher.
 
         Args:
-            v: its anonymous volumes too; it has none.
-            force: kill it first, where it still runs.
+            v: Also remove anonymous volumes. Ignored, because there are none.
+            force: Kill the container first if it is still running.
 
         Raises:
-            RuntimeError: it still runs, and nobody said ``force``.
+            RuntimeError: The container is running and ``force`` is not set.
         """
         if self.process.poll() is None:
             if not force:
@@ -144,14 +143,14 @@ class Container:
         stderr: bool = True,
         tail: int | str = "all",
     ) -> bytes | Iterator[bytes]:
-        """What it wrote: all, the last lines, or piece by piece until it ends."""
+        """Return the container's output: all of it, the last ``tail`` lines, or a stream."""
         if stream:
             return self._follow() if follow else iter([self.log.read_bytes()])
         content = self.log.read_bytes()
         return content if isinstance(tail, str) else b"".join(content.splitlines(True)[-tail:])
 
     def exec_run(self, argv: list[str], *, demux: bool = False) -> "Ran":
-        """Run a command where it runs, and wait for it."""
+        """Run a command in the container's directory and environment, and wait for it."""
         try:
             ran = subprocess.run(
                 argv,
@@ -177,7 +176,8 @@ class Container:
                 elif ended:
                     return
                 else:
-                    # A file that another process writes: there is no event to wait for.
+                    # Poll, because another process writes the file and there is no event to wait
+                    # for.
                     time.sleep(FOLLOW_EVERY_S)
 
     def _signal(self, number: signal.Signals) -> None:
@@ -187,7 +187,7 @@ class Container:
 
 @dataclass(frozen=True)
 class Ran:
-    """How a command inside a container ended."""
+    """Exit code and output of a command that ran inside a container."""
 
     exit_code: int
     output: bytes | tuple[bytes, bytes]
@@ -195,23 +195,23 @@ class Ran:
 
 @dataclass(frozen=True)
 class Image:
-    """An image that needs no pulling."""
+    """A local image that never needs to be pulled."""
 
     id: str
     attrs: Mapping[str, Any]
 
     def tag(self, _repository: str, tag: str = "latest") -> bool:
-        """Every name is known already."""
+        """Accept any non-empty tag without storing it."""
         return bool(tag)
 
 
 class Launcher:
-    """The client that Docker's library would give: ``containers`` and ``images`` are itself."""
+    """A replacement for the Docker SDK client. It also serves as its own ``containers`` API."""
 
     def __init__(self, folder: Path, addresses: Addresses, token: str = "") -> None:
-        """``folder`` holds logs and scratch folders of the tasks, which have these ``addresses``.
+        """Keep the tasks' logs and scratch directories in ``folder`` and assign them ``addresses``.
 
-        With ``token`` they get the credentials of their roles.
+        Tasks use ``token`` to fetch the credentials of their IAM roles.
         """
         self._folder = folder
         self._token = token
@@ -222,11 +222,11 @@ class Launcher:
         self.images = _Images()
 
     def run(self, image: str, command: list[str] | str | None = None, **asked: Any) -> Container:  # noqa: ANN401 - Docker's keywords
-        """Start a container; most of what Docker could be asked for has no meaning here.
+        """Start a container as a local process. Most Docker options are ignored.
 
         Raises:
-            UnknownImage: no program of ours stands for it.
-            OSError: the program cannot be started.
+            UnknownImage: The image is not mapped to a local program.
+            OSError: The program cannot be started.
         """
         words = [command] if isinstance(command, str) else list(command or [])
         identity = uuid.uuid4().hex + uuid.uuid4().hex
@@ -244,11 +244,11 @@ class Launcher:
             "PYTHONUNBUFFERED": "1",
             "PYTHONPATH": str(REPOSITORY),
             **{
-                # What the emulator calls Docker's host is this machine.
+                # The Docker host is the local machine.
                 variable: here(str(value).replace(DOCKERS_HOST, "127.0.0.1"))
                 for variable, value in (asked.get("environment") or {}).items()
             },
-            # Not the emulator's word, which it never asks for.
+            # Override the token that the emulator generates, which it never checks.
             "AWS_CONTAINER_AUTHORIZATION_TOKEN": self._token,
         }
         folder = self._folder / identity[:12]
@@ -272,10 +272,10 @@ class Launcher:
         return container
 
     def get(self, name: str) -> Container:
-        """A container by its id or its name.
+        """Return the container with the given ID or name.
 
         Raises:
-            NotFound: there is none.
+            NotFound: There is no such container.
         """
         with self._lock:
             found = self._running.get(name) or next(
@@ -286,12 +286,12 @@ class Launcher:
         return found
 
     def list(self, **_: object) -> "list[Container]":
-        """All containers that are known."""
+        """Return all known containers."""
         with self._lock:
             return [*self._running.values()]
 
     def end_all(self) -> None:
-        """Kill what still runs."""
+        """Kill and remove all containers."""
         for container in self.list():
             container.remove(force=True)
 
@@ -300,7 +300,7 @@ class Launcher:
             self._running.pop(identity, None)
 
     def _bound(self) -> None:
-        """Forget the oldest that have ended, so that a service in a crash loop fills nothing."""
+        """Drop the oldest exited containers, so that a crash loop cannot exhaust memory."""
         with self._lock:
             ended = [one for one in self._running.values() if one.process.poll() is not None]
             for one in ended[:-KEPT_AFTER_END]:
@@ -308,24 +308,24 @@ class Launcher:
 
 
 class Volumes:
-    """Folders that stand for what a container has mounted.
+    """Mapping from a container's mount points to local directories.
 
-    A process of this machine sees no mounts, so wherever a mount point begins a path in its
-    command or environment, the folder stands there instead.
+    A local process has no mounts, so any path in its command or environment that starts with a
+    mount point is rewritten to the directory.
     """
 
     def __init__(self, binds: "list[str]") -> None:
-        """``binds`` as Docker takes them: ``folder:mount point:rw``."""
+        """Parse ``binds``, which are in Docker's format: ``directory:mount point:rw``."""
         self._folders: list[tuple[str, str]] = []
         for bind in binds:
             folder, mount, *_ = bind.split(":")
             Path(folder).mkdir(mode=0o700, parents=True, exist_ok=True)
             self._folders.append((mount.rstrip("/"), folder))
-        # A mount inside another one is the more exact of the two.
+        # Match the longest mount point first, so that nested mounts win.
         self._folders.sort(key=lambda pair: -len(pair[0]))
 
     def here(self, word: str) -> str:
-        """``word`` with the folder in the mount point's place."""
+        """Replace a leading mount point in ``word`` with its local directory."""
         for mount, folder in self._folders:
             if word == mount or word.startswith(f"{mount}/"):
                 return folder + word[len(mount) :]
@@ -333,25 +333,25 @@ class Volumes:
 
 
 class _Images:
-    """What the launcher has instead of a registry."""
+    """The launcher's replacement for the Docker SDK's ``images`` API."""
 
     def get(self, image: str) -> Image:
-        """An image that is known.
+        """Return a supported image.
 
         Raises:
-            UnknownImage: it is not.
+            UnknownImage: The image is not supported.
         """
         words = program_of(image)
         return Image(f"local:{image}", {"Config": {"Entrypoint": list(words) or None}})
 
     def pull(self, image: str, **_: object) -> Image:
-        """The same: nothing is fetched from anywhere."""
+        """Return a supported image without downloading anything."""
         return self.get(image)
 
     def get_registry_data(self, image: str, **_: object) -> Image:
-        """There is no registry.
+        """Reject the call, because the launcher has no registry.
 
         Raises:
-            UnknownImage: always.
+            UnknownImage: Always.
         """
         raise UnknownImage(f"image {image}: a launcher has no registry")

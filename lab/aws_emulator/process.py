@@ -1,8 +1,7 @@
-"""The emulator's own process: ``python -m lab.aws_emulator.process FOLDER PORT NAME [keep]``.
+"""Entry point of the emulator: ``python -m lab.aws_emulator.process FOLDER PORT NAME [keep]``.
 
-Everything it listens on is loopback, everything it writes lies below FOLDER, and it answers only to whoever
-knows the token there (``infra.localaws.gate``). The settings are read by ministack when it is imported, so
-they are set first.
+The emulator listens only on loopback, writes only below FOLDER, and requires the token stored there
+(``infra.localaws.gate``). ministack reads its settings at import time, so they are set first.
 """
 
 import os
@@ -16,9 +15,9 @@ __all__ = ["main", "settings"]
 
 
 def settings(folder: Path, port: int, name: str) -> dict[str, str]:
-    """The environment that ministack reads; its health page gives ``name`` back."""
+    """Return the environment variables for ministack. Its health check reports ``name``."""
     return {
-        # Its own default is every interface.
+        # By default ministack listens on all interfaces.
         "BIND_HOST": "127.0.0.1",
         "MINISTACK_HOST": "localhost",
         "GATEWAY_PORT": str(port),
@@ -27,34 +26,34 @@ def settings(folder: Path, port: int, name: str) -> dict[str, str]:
         "S3_DATA_DIR": str(folder / "s3"),
         "STATE_DIR": str(folder / "state"),
         "TMPDIR": str(folder / "tmp"),
-        # Two ports that nobody here needs.
+        # Disable two listeners that are not needed.
         "IOT_MTLS_ENABLED": "0",
         "SFTP_ENABLED": "0",
-        # No Docker daemon of this machine takes part: tasks are processes of ours.
+        # Never use a local Docker daemon: tasks run as plain processes.
         "DOCKER_HOST": f"unix://{folder}/no-docker.sock",
         "AWS_EC2_METADATA_DISABLED": "true",
     }
 
 
 def detach() -> None:
-    """Go on as a process that nobody has to wait for, and tell its number."""
+    """Fork into the background. The parent prints the child's PID and exits."""
     child = os.fork()
     if child:
         sys.stdout.write(f"{child}\n")
         sys.stdout.flush()
         os._exit(0)
-    # Nobody reads the pipe any more; the log is where the errors go already.
+    # The stdout pipe has no reader now, so redirect it to stderr, which goes to the log.
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
 
 
 def main(folder: Path, port: int, name: str) -> None:
-    """Be the emulator until SIGTERM."""
+    """Run the emulator until SIGTERM."""
     for variable in [variable for variable in os.environ if variable.startswith("AWS_")]:
-        # What belongs to a real account must not reach the Lambdas and tasks that run in here.
+        # Real AWS credentials and settings must not reach the emulated Lambdas and tasks.
         del os.environ[variable]
     os.environ.update(settings(folder, port, name))
     token = token_of(folder)
-    # The emulator gives it to the Lambdas that it runs.
+    # The emulator passes this token to the Lambdas that it runs.
     os.environ["AWS_SESSION_TOKEN"] = token
     for part in ("s3", "state", "tmp"):
         (folder / part).mkdir(mode=0o700, exist_ok=True)

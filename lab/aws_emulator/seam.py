@@ -1,6 +1,6 @@
-"""Where ministack lets us in: the one module that names its private parts.
+"""Hooks into ministack. This is the only module that uses its private API.
 
-The version is pinned, and ``tests/aws/test_seam.py`` fails when a new one has moved them.
+The ministack version is pinned, and ``tests/aws/test_seam.py`` fails if an upgrade moves these internals.
 """
 
 import asyncio
@@ -35,18 +35,18 @@ __all__ = [
 ]
 
 Properties = dict[str, Any]
-"""A resource's properties as CloudFormation resolved them: JSON, of any shape."""
+"""A resource's properties as resolved by CloudFormation, as arbitrary JSON."""
 Created = tuple[str, dict[str, Any]]
-"""The physical id, and the attributes that ``Fn::GetAtt`` finds."""
+"""A new resource's physical ID and its attributes for ``Fn::GetAtt``."""
 CALL_WITHIN_S = 10.0
 SCHEDULE_EVERY_S = 0.5
-"""Between two looks at the services of ECS."""
+"""Interval between checks of the ECS services' task counts."""
 
 
 class Handler:
-    """How one type of resource is created, changed and deleted.
+    """The create, update and delete functions for one CloudFormation resource type.
 
-    Without ``update`` a change is answered by creating anew: CloudFormation's replacement.
+    Without ``update``, a changed resource is deleted and created again, like a CloudFormation replacement.
     """
 
     def __init__(
@@ -55,14 +55,14 @@ class Handler:
         delete: Callable[[str, Properties], None],
         update: Callable[[str, Properties], dict[str, Any]] | None = None,
     ) -> None:
-        """``create(logical_id, properties)``; ``delete`` and ``update`` take the physical id."""
+        """Store the functions. ``create`` takes the logical ID, the other two the physical ID."""
         self.create = create
         self.delete = delete
         self.update = update
 
 
 def register(kind: str, handler: Handler) -> None:
-    """Let CloudFormation know the resource type ``kind``."""
+    """Register the resource type ``kind`` with the emulator's CloudFormation."""
     from botocore.exceptions import ClientError
     from ministack.services.cloudformation import provisioners
 
@@ -73,7 +73,7 @@ def register(kind: str, handler: Handler) -> None:
         try:
             handler.delete(physical_id, properties)
         except ClientError as error:
-            # What has gone already is what was wanted; AWS sees it the same way.
+            # As on AWS, deleting a resource that no longer exists succeeds.
             if "NotFound" not in error.response["Error"]["Code"]:
                 raise
 
@@ -97,26 +97,26 @@ def register(kind: str, handler: Handler) -> None:
 
 
 class _Body:
-    """What botocore reads an answer from."""
+    """An in-memory response body for botocore."""
 
     def __init__(self, content: bytes) -> None:
         self._content = content
 
     def stream(self, **_: object) -> Iterator[bytes]:
-        """The content in one piece, as urllib3 gives it."""
+        """Yield the content as a single chunk, using urllib3's interface."""
         yield self.read()
 
     def read(self, *_: object, **__: object) -> bytes:
-        """The content, once."""
+        """Return the content on the first call and empty bytes afterwards."""
         content, self._content = self._content, b""
         return content
 
 
 def in_process_client(service: str) -> AwsClient:
-    """A client of ``service`` whose transport is the emulator's own handler.
+    """Return a client for ``service`` that calls the emulator's handler without a socket.
 
-    Provisioners run on the emulator's event loop, so a call over the socket would wait for itself
-    (measured: it hung). The handler therefore runs on a thread with a loop of its own.
+    Provisioners run on the emulator's event loop, so a call over the socket deadlocks. The handler
+    therefore runs in a thread with its own event loop.
     """
     from ministack.core.responses import get_region
 
@@ -125,9 +125,10 @@ def in_process_client(service: str) -> AwsClient:
 
 @functools.cache
 def _client_in(service: str, region: str) -> AwsClient:
-    """Made once: reading a service's model anew for each resource kept the whole emulator waiting.
+    """Return a cached in-process client for a service and region.
 
-    Measured: 7 of the 11 s for which one deployment kept the emulator's event loop busy.
+    Without the cache, loading the service model for each resource took 7 of the 11 s for which one
+    deployment blocked the emulator's event loop.
     """
     import botocore.awsrequest
 
@@ -142,7 +143,7 @@ def _client_in(service: str, region: str) -> AwsClient:
     )
 
     def before_send(request: "AWSPreparedRequest", **_: object) -> "AWSResponse":
-        # The emulator calls a few services by the name that requests are signed with.
+        # The emulator registers some services under their signing name.
         status, headers, body = _call((service, client.meta.service_model.signing_name), request)
         return botocore.awsrequest.AWSResponse(request.url, status, headers, _Body(body))
 
@@ -152,7 +153,7 @@ def _client_in(service: str, region: str) -> AwsClient:
 
 @functools.cache
 def _session() -> AwsClient:
-    """Botocore's session: it keeps what it has read of AWS's models."""
+    """Return a shared botocore session, which caches the AWS service models."""
     import botocore.session
 
     return botocore.session.get_session()
@@ -161,10 +162,10 @@ def _session() -> AwsClient:
 def _call(
     names: tuple[str, str], request: "AWSPreparedRequest"
 ) -> tuple[int, dict[str, str], bytes]:
-    """The answer of the emulator's handler to a request that botocore has prepared.
+    """Pass a prepared botocore request to the emulator's handler and return the response.
 
     Raises:
-        TimeoutError: the handler did not answer.
+        TimeoutError: The handler did not respond in time.
     """
     from ministack.app import SERVICE_HANDLERS, SERVICE_NAME_ALIASES
 
@@ -195,15 +196,15 @@ def _text(value: str | bytes) -> str:
     return value.decode() if isinstance(value, bytes) else value
 
 
-# --- services that are extended ---------------------------------------------------------------
+# --- service extensions ---------------------------------------------------------------------------
 
 Answer = tuple[int, dict[str, str], bytes]
-"""Status, headers, body."""
+"""An HTTP response as status, headers and body."""
 
 
 @dataclass(frozen=True)
 class Request:
-    """A request of AWS's JSON protocol."""
+    """A request in the AWS JSON protocol."""
 
     method: str
     path: str
@@ -213,16 +214,16 @@ class Request:
 
     @property
     def action(self) -> str:
-        """The operation: ``SendCommand``."""
+        """The API operation, such as ``SendCommand``."""
         return self.headers.get("x-amz-target", "").rpartition(".")[2]
 
     def with_data(self, data: dict[str, Any]) -> "Request":
-        """The same request with another body."""
+        """Return a copy of the request with a different body."""
         return replace(self, data=data)
 
 
 def json_answer(status: int, body: dict[str, Any]) -> Answer:
-    """An answer of AWS's JSON protocol."""
+    """Build a response in the AWS JSON protocol."""
     return status, {"Content-Type": "application/x-amz-json-1.1"}, json.dumps(body).encode()
 
 
@@ -231,12 +232,12 @@ def intercept(
     answer: Callable[[Request], Awaitable[Answer | None]],
     rewrite: Callable[[Request], Request | Answer],
 ) -> None:
-    """Be asked before a service of the emulator is.
+    """Install hooks that see each request before the emulator's service does.
 
     Args:
-        service: one that speaks AWS's JSON protocol.
-        answer: gives the answer itself, or None for what the emulator shall answer.
-        rewrite: gives the request that the emulator gets instead, or an answer after all.
+        service: A service that uses the AWS JSON protocol.
+        answer: Returns a response, or None to pass the request on.
+        rewrite: Returns the request to forward to the emulator, or a response.
     """
     from ministack import app
 
@@ -272,7 +273,10 @@ def intercept(
 
 
 def add_binds(more: Callable[[Properties, Properties], list[str]]) -> None:
-    """Let ECS mount more than host folders: ``more`` gets a task's and a container's definition."""
+    """Add bind mounts to ECS tasks.
+
+    ``more`` receives the task definition and the container definition and returns the extra mounts.
+    """
     from ministack.services import ecs
 
     original = ecs._docker_binds_from_taskdef  # noqa: SLF001 - the only way in
@@ -284,7 +288,7 @@ def add_binds(more: Callable[[Properties, Properties], list[str]]) -> None:
 
 
 def ask_for(token: str) -> None:
-    """Have the emulator answer nobody without ``token``, and give it to whom it gives credentials."""
+    """Require ``token`` on every request, and include it in the credentials that are issued."""
     from ministack import app
     from ministack.services import iam, imds, sts
 
@@ -294,11 +298,11 @@ def ask_for(token: str) -> None:
 
 
 def keep_services_running() -> None:
-    """Be the scheduler that ECS has: start a task where a service has fewer than it wants.
+    """Start a thread that launches tasks for ECS services that are below their desired count.
 
-    The emulator replaces tasks that fail, but not one that somebody stopped once its service was
-    steady, which is how AWS restarts a task. A service is seen short twice before anything is done,
-    so that the emulator's own replacement comes first.
+    The emulator replaces failed tasks, but not a task that is stopped after its service became
+    steady, which is how a task is restarted on AWS. A service must be below its count in two
+    consecutive checks, so that the emulator's own replacement goes first.
     """
     threading.Thread(target=_schedule, name="ecs-scheduler", daemon=True).start()
 
@@ -319,7 +323,7 @@ def _schedule() -> None:
 
 
 def _is_short(service: Properties) -> bool:
-    """Whether a steady service has fewer tasks than it wants."""
+    """Check whether a steady ECS service has fewer tasks than its desired count."""
     deployments = service.get("deployments", [])
     steady = any(
         it.get("status") == "PRIMARY" and it.get("rolloutState") == "COMPLETED"

@@ -1,7 +1,7 @@
-"""One thread that starts processes, so that they die with us.
+"""Spawning of child processes from one long-lived thread, so that they die with this process.
 
-The kernel ends a child when the *thread* that forked it ends (PR_SET_PDEATHSIG). The emulator's own
-threads come and go, so all forks are done by one that stays for as long as the process does.
+With PR_SET_PDEATHSIG the kernel kills a child when the *thread* that forked it exits. The
+emulator's threads are short-lived, so a dedicated thread does all forks.
 """
 
 import os
@@ -25,13 +25,13 @@ class Start:
     argv: tuple[str, ...]
     environment: Mapping[str, str]
     folder: Path
-    """Where it runs."""
+    """The working directory."""
     log: Path
-    """What it writes, both streams, appended."""
+    """The file to which stdout and stderr are appended."""
 
 
 class _Spawner:
-    """The thread and its orders."""
+    """The thread that forks child processes, and its request queue."""
 
     def __init__(self) -> None:
         self._orders: queue.SimpleQueue[tuple[Start, Future[subprocess.Popen[bytes]]]] = (
@@ -73,13 +73,13 @@ def _fork(start: Start) -> subprocess.Popen[bytes]:
 
 
 _SPAWNER = _Spawner()
-"""Of the process and not of an object: it stands for a property of the process."""
+"""A global, because the thread must live as long as the process."""
 
 
 def spawn(start: Start) -> subprocess.Popen[bytes]:
-    """Start a process that the kernel ends when this process ends.
+    """Start a child process that the kernel kills when this process exits.
 
     Raises:
-        OSError: it cannot be started.
+        OSError: The process cannot be started.
     """
     return _SPAWNER.order(start)

@@ -1,4 +1,4 @@
-"""Which processes of this machine run as tasks of the emulator."""
+"""Lookup of the local processes that run as ECS tasks of the emulator."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ __all__ = ["task_pids"]
 
 
 def task_pids(aws: Running) -> list[int]:
-    """The processes that run as tasks: those whose folder is below the emulator's."""
+    """Return the PIDs of the emulator's tasks, identified by their working directory."""
     found = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():

@@ -1,8 +1,8 @@
-"""EFS for tasks: an access point is a way to a folder, and a task that mounts it gets that folder.
+"""EFS volumes for emulated tasks. Each access point maps to a local directory.
 
-The emulator keeps file systems and access points by name only; ``launcher.Volumes`` puts the folders
-where a process of this machine finds them. Two access points with one path are two ways to one folder,
-as on AWS. Their user ids are not: all tasks run as whoever started the emulator.
+The emulator stores only the names of file systems and access points; ``launcher.Volumes`` rewrites
+paths so that local processes find the directories. As on AWS, two access points with the same path
+share a directory. Their user IDs are ignored: all tasks run as the user who started the emulator.
 """
 
 from collections.abc import Callable, Mapping
@@ -15,7 +15,7 @@ __all__ = ["folder_of", "install", "path_of_access_point"]
 
 
 def install(folder: Path) -> None:
-    """Give every task the EFS volumes that its definition names, as folders below ``folder``."""
+    """Mount the EFS volumes of each task definition as directories below ``folder``."""
 
     def binds(definition: Mapping[str, Any], container: Mapping[str, Any]) -> list[str]:
         sources = {_read(volume, "name"): volume for volume in definition.get("volumes", [])}
@@ -31,7 +31,7 @@ def install(folder: Path) -> None:
 
 
 def path_of_access_point(point: str) -> str:
-    """The path of an access point in its file system; its own id where the emulator knows none of it."""
+    """Return an access point's root path, or its ID if the emulator does not know it."""
     from botocore.exceptions import ClientError
 
     try:
@@ -46,7 +46,7 @@ def path_of_access_point(point: str) -> str:
 def folder_of(
     volume: Mapping[str, Any], folder: Path, path_of: Callable[[str], str]
 ) -> Path | None:
-    """The folder that stands for a task definition's volume; None when it is not on EFS."""
+    """Return the local directory for a task definition's volume, or None if it is not on EFS."""
     efs = _read(volume, "efsVolumeConfiguration", "EFSVolumeConfiguration")
     if not isinstance(efs, Mapping):
         return None
@@ -54,7 +54,7 @@ def folder_of(
     access = _read(efs, "authorizationConfig", "AuthorizationConfig")
     point = _read(access, "accessPointId", "AccessPointId") if isinstance(access, Mapping) else None
     inside = str(_read(efs, "rootDirectory", "RootDirectory") or "/").strip("/")
-    # Names from an API: they may name a folder, and no way out of ours.
+    # These names come from the API, so they must not be able to escape ``folder``.
     entered = path_of(str(point)) if point else "root"
     parts = [part for part in (str(system), *entered.split("/"), *inside.split("/")) if part]
     if any(part in {".", ".."} or "/" in part or ":" in part for part in parts):
@@ -63,7 +63,10 @@ def folder_of(
 
 
 def _read(mapping: Mapping[str, Any], *names: str) -> Any:  # noqa: ANN401 - JSON of others
-    """The first of ``names`` that is there: CloudFormation and the API write them differently."""
+    """Return the value of the first key in ``names`` that exists.
+
+    CloudFormation and the API capitalize keys differently, so both spellings are tried.
+    """
     for name in names:
         for spelling in (name, name[0].upper() + name[1:]):
             if spelling in mapping:

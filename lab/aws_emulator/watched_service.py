@@ -1,7 +1,8 @@
-"""A service as an ECS task: tells CloudWatch once a second how many requests failed.
+"""A test service that runs as an ECS task and reports its errors to CloudWatch every second.
 
-``python -m lab.aws_emulator.watched_service SERVICE``. It is well until it gets SIGUSR1; from then on requests fail, and
-only another run of it is well again. What it says is measured from its own state, nothing else.
+Usage: ``python -m lab.aws_emulator.watched_service SERVICE``. The service is healthy until it
+receives SIGUSR1, and then reports errors until it is restarted. The metric depends only on this
+state.
 """
 
 import signal
@@ -19,7 +20,7 @@ def _fall_ill(_number: int, _frame: object) -> None:
 
 
 def main(service: str) -> None:
-    """Serve until ended."""
+    """Report the error metric until the process is stopped."""
     signal.signal(signal.SIGUSR1, _fall_ill)
     cloudwatch = boto3.client("cloudwatch")
     while True:

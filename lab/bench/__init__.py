@@ -1,1 +1,1 @@
-"""``main.py bench``: what things cost on this machine, each beside a peer or a limit of the same run."""
+"""Benchmarks for ``main.py bench``. Each result is compared with a peer or a limit."""

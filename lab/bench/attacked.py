@@ -1,7 +1,8 @@
-"""A committee in one thread with a traitor in it, whose honest members' work is timed.
+"""A single-threaded committee with one Byzantine agent, for timing the honest agents' work.
 
-The replicas, their bounded inboxes, the council that convicts and the traitor (``chaos.drill.byzantine_agent``)
-are the real ones, with real keys; only bus and disk are left out, and time is counted, not waited for.
+The replicas, their bounded inboxes, the state machine that quarantines agents and the Byzantine
+agent (``chaos.drill.byzantine_agent``) are production code with real keys. There is no bus or disk,
+and time is simulated.
 """
 
 import random
@@ -39,14 +40,14 @@ from lab.bench.counting import Tally
 from lab.simulator.members import MANIFEST
 
 STAMP = bytes(8)
-"""What stands before each frame on the bus: when it was sent, for screens only."""
+"""Placeholder for the send timestamp that precedes each frame on the bus, for display only."""
 TICK_MS = int(1000 * BUSY_TICK_S)
 MOST_TURNS = 4_000
-"""Turns in which a batch must be decided; more would be minutes of counted time."""
+"""Maximum number of turns to decide a batch. More would be minutes of simulated time."""
 
 
 class Late(NamedTuple):
-    """What the traitor holds back."""
+    """A message that the Byzantine agent delays."""
 
     due_ms: int
     sender: AgentId
@@ -54,10 +55,9 @@ class Late(NamedTuple):
 
 
 class Member:
-    """One replica with its inbox and its fold of the log, and what its work took."""
+    """A replica with its inbox, its state machine and the CPU time that it has used."""
 
     def __init__(self, agent: AgentId, bench: Bench) -> None:
-        """Start empty."""
         genesis, verifier = bench.genesis, Ed25519Verifier()
         settings = settings_of(genesis)
         self.inbox: Inbox[str] = Inbox()
@@ -77,11 +77,11 @@ class Member:
 
     @property
     def convicted(self) -> frozenset[AgentId]:
-        """Whom the log convicts."""
+        """The agents that the log has proven to be Byzantine."""
         return self._council.proven
 
     def take(self, event: Event) -> Sequence[Effect]:
-        """Step, and count what it took."""
+        """Pass an event to the replica and record the CPU time used."""
         started = process_time()
         effects = self.replica.step(event)
         self.spent_s += process_time() - started
@@ -90,10 +90,10 @@ class Member:
 
 
 class Attacked:
-    """Five replicas; ``traitor`` lies in the way of ``kind``, or works honestly without one."""
+    """Five replicas, of which ``traitor`` runs the attack ``kind`` (none if ``kind`` is None)."""
 
     def __init__(self, kind: str | None, traitor: int) -> None:
-        """Start empty, at no time."""
+        """Create the replicas with empty logs at simulated time 0."""
         self.bench = bench = Bench(5, Tally())
         self.traitor = bench.ids[traitor]
         self._treason: Treason | None = None
@@ -108,16 +108,16 @@ class Attacked:
 
     @property
     def spent_s(self) -> float:
-        """What the honest members' work took so far."""
+        """Total CPU time that the honest replicas have used."""
         return sum(member.spent_s for member in self.honest)
 
     @property
     def dropped(self) -> int:
-        """Messages that the honest members' inboxes had no room for."""
+        """Number of messages dropped because an honest replica's inbox was full."""
         return sum(member.inbox.dropped for member in self.honest)
 
     def submit(self) -> None:
-        """Have one more operation submitted, to everybody."""
+        """Submit one operation to all replicas."""
         self._hand_in("operator", self.bench.submission(self.bench.operations(1)))
 
     def _hand_in(self, author: str, submission: bytes) -> None:
@@ -125,10 +125,10 @@ class Attacked:
             member.inbox.put(f"submit.{author}", submission, 0)
 
     def decide(self) -> None:
-        """Submit one operation and go on until every honest member has executed it.
+        """Submit one operation and run until every honest replica has executed it.
 
         Raises:
-            RuntimeError: they do not get there.
+            RuntimeError: The operation was not executed within ``MOST_TURNS`` turns.
         """
         self.submit()
         goal = max(member.executed for member in self.honest) + 1
@@ -141,7 +141,7 @@ class Attacked:
         raise RuntimeError(f"no decision in {MOST_TURNS} turns; the traitor is {self.traitor}")
 
     def turn(self) -> None:
-        """A round of every member; time passes when nobody has anything to do."""
+        """Let every replica process one round of messages. Advance time if all inboxes are empty."""
         if not any(member.inbox for member in self.members.values()):
             self._pass_time()
         for agent, member in self.members.items():
@@ -193,7 +193,7 @@ class Attacked:
                 member.inbox.put(f"{word}.{sender}", parcel.payload, 0)
 
     def _charge(self, agent: AgentId, evidence: Evidence) -> None:
-        """Have evidence ordered, as the agent that found it."""
+        """Submit evidence of misbehavior on behalf of the agent that found it."""
         charge = Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
         genesis, counter = self.bench.genesis, self._counters[agent] + 1
         self._counters[agent] = counter

@@ -1,4 +1,4 @@
-"""A live swarm that watches busy services: what it costs, and what becomes of ten times as much."""
+"""Benchmark of a live swarm that monitors busy services, at design load and at ten times that."""
 
 import asyncio
 import os
@@ -34,16 +34,17 @@ READY_S = 90.0
 TAKEN_S, AGAIN_S = 60.0, 0.25
 WARM_S, QUIET_S, MEASURED_S, FLOOD_S = 15, 15, 45, 20
 TIMES = 10
-"""As much as the swarm is made for."""
+"""The flood's size as a multiple of the load that the swarm is designed for."""
 CORES_AIM, MEMORY_AIM_MB, ALERT_AIM_S = 1.2, 2_000.0, 30.0
 LAST = NAMES[-1]
-"""About this service an alert is sent amid the flood."""
+"""The service for which an alert is sent during the flood."""
 
 
 def bench(say: Say, services: int = len(NAMES)) -> list[Figure]:
-    """Measure it once, which takes two minutes.
+    """Run the benchmark once, which takes two minutes.
 
-    The aims, and the flood, are those of 200 ``services``; of another number only the cost is measured.
+    The targets and the flood apply only to 200 ``services``. For any other number, only resource
+    usage is measured.
     """
     sitting = Sitting.of(say)
     names = [f"service-{number}" for number in range(services)]
@@ -70,18 +71,18 @@ async def _measured(say: Say, names: Sequence[str]) -> list[Figure]:
 
 
 class _Cost(NamedTuple):
-    """What all processes of a swarm take while its services speak."""
+    """Resource usage of all swarm processes while the services send telemetry."""
 
     cores: float
     memory_mb: float
     written_kb_s: float
-    """To disk, as the kernel counts it."""
+    """Disk write rate, as reported by the kernel."""
     sent_kb_s: float
-    """By the services, compressed."""
+    """Rate of compressed telemetry that the services send."""
 
 
 class _Spent(NamedTuple):
-    """What processes took in a while."""
+    """Wall-clock time, CPU time and disk writes of a set of processes over an interval."""
 
     wall_s: float
     cpu_s: float
@@ -100,12 +101,12 @@ def _figures(cost: _Cost, services: int, *, is_usual: bool) -> list[Figure]:
 
 
 def _figure(name: str, value: float, unit: str, aim: float) -> Figure:
-    """``aim`` is 0 where none is stated."""
+    """Build a result for which lower is better. An ``aim`` of 0 means no target."""
     return Figure(name, value, unit, aim, "lower", not aim or value <= aim, {})
 
 
 class _Fleet:
-    """Services that send telemetry to an engine, and the processes that read it."""
+    """Simulated services that send telemetry to an engine and measure its resource usage."""
 
     def __init__(
         self, pid: int, session: ClientSession, screen: Screen, names: Sequence[str]
@@ -121,7 +122,7 @@ class _Fleet:
 
     @property
     def shed(self) -> str:
-        """What was too much, in words."""
+        """A description of how many requests were rejected and how many records were dropped."""
         refused, sent = self.answers[503], self.answers.total()
         left_out = sum(row.left_out for row in self._screen.state.sources.values())
         return (
@@ -135,7 +136,10 @@ class _Fleet:
         times: int,
         send: Callable[[SentRequest], Awaitable[object]] | None = None,
     ) -> None:
-        """Send for so many ``seconds``, so many ``times`` as much as usual; by ``send``, or once each."""
+        """Send ``times`` the normal telemetry volume for ``seconds`` seconds.
+
+        Requests go through ``send``. By default each is sent once, without retries.
+        """
         send = send or self._send
         began = time.monotonic()
         for second in range(1, seconds + 1):
@@ -150,10 +154,10 @@ class _Fleet:
             await asyncio.sleep(max(0.0, began + second - time.monotonic()))
 
     async def _have_taken(self, sent: SentRequest) -> None:
-        """Send it until it is taken: a busy machine takes its seconds more slowly, and what counts is the work of each.
+        """Retry a request until it is accepted, so that a busy machine still does all the work.
 
         Raises:
-            BrokenWorld: it is not.
+            BrokenWorld: The request was not accepted in time.
         """
         began = time.monotonic()
         while not await self._send(sent):
@@ -162,7 +166,7 @@ class _Fleet:
             await asyncio.sleep(AGAIN_S)
 
     async def _send(self, sent: SentRequest) -> bool:
-        """Whether it was taken."""
+        """Send a request once and return whether it was accepted."""
         headers = {"Content-Type": "application/x-protobuf", "Content-Encoding": "gzip"}
         if sent.is_alert:
             headers = {"Content-Type": "application/json"}
@@ -177,10 +181,10 @@ class _Fleet:
         return is_taken
 
     async def cost(self, seconds: int) -> _Cost:
-        """What all its processes take for so many ``seconds`` of telemetry.
+        """Measure the swarm's resource usage for ``seconds`` seconds of telemetry.
 
-        A busy machine takes longer to read them, and the agents look at the fleet all the while: what that
-        costs by itself is measured first, and taken off for the time beyond.
+        A busy machine needs longer to ingest it, and the agents keep checking the fleet meanwhile.
+        That idle cost is measured first and subtracted for the extra time.
         """
         looking = await self._spent(asyncio.sleep(QUIET_S))
         self.answers.clear()
@@ -193,7 +197,7 @@ class _Fleet:
         return _Cost(cores, memory_mb, written / 1e3, self._taken_bytes / seconds / 1e3)
 
     async def _spent(self, meanwhile: Awaitable[None]) -> _Spent:
-        """What all its processes take ``meanwhile``."""
+        """Measure the resource usage of all swarm processes while awaiting ``meanwhile``."""
         began_s = time.monotonic()
         before = {pid: (cpu_seconds(pid), _written_bytes(pid)) for pid in _family(self._pid)}
         await meanwhile
@@ -204,7 +208,7 @@ class _Fleet:
         )
 
     async def flood(self, seconds: int) -> float:
-        """Send far too much, and an alert in the middle of it; seconds until it is shown."""
+        """Overload the engine and send an alert. Return the seconds until its incident is shown."""
         flood = asyncio.create_task(self.speak(seconds, TIMES))
         await asyncio.sleep(seconds / 4)
         alert = {"status": "firing", "labels": {"alertname": "Down", "service": LAST}}
@@ -228,10 +232,10 @@ class _Fleet:
 
 @asynccontextmanager
 async def _watching(folder: Path, names: Sequence[str]) -> AsyncGenerator[_Fleet]:
-    """An engine with five agents that has never heard of anything but names.
+    """Run an engine with five agents, configured with nothing but the service names.
 
     Raises:
-        BrokenWorld: it did not get ready.
+        BrokenWorld: The engine did not become ready.
     """
     paths, port, config = (
         RunPaths(folder / "run"),
@@ -268,7 +272,7 @@ async def _watching(folder: Path, names: Sequence[str]) -> AsyncGenerator[_Fleet
 
 
 def _family(pid: int) -> Iterator[int]:
-    """``pid`` and all that descend from it."""
+    """Yield ``pid`` and all its descendants."""
     yield pid
     for thread in Path(f"/proc/{pid}/task").iterdir():
         for child in (thread / "children").read_text().split():
@@ -276,6 +280,6 @@ def _family(pid: int) -> Iterator[int]:
 
 
 def _written_bytes(pid: int) -> int:
-    """What a process has had written to disk, from ``/proc/PID/io``."""
+    """Return the bytes that a process has written to disk, from ``/proc/PID/io``."""
     told = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
     return int(told["write_bytes"])

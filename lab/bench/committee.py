@@ -1,4 +1,4 @@
-"""A committee with real keys, whose every signature is counted."""
+"""A benchmark committee with real keys that counts every signature."""
 
 from engine.cluster.catalogues import NEWEST
 from engine.cluster.genesis import Genesis, Member
@@ -20,10 +20,10 @@ OPERATOR = AuthorId("operator")
 
 
 class Bench:
-    """The keys and the genesis of ``n`` replicas, and what their author submits."""
+    """Keys and genesis for ``n`` replicas, and a factory for signed submissions."""
 
     def __init__(self, n: int, tally: Tally) -> None:
-        """Make new keys for as many faults as ``n`` bears."""
+        """Generate new keys, with the largest fault tolerance that ``n`` allows."""
         self.tally = tally
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
         self.signers = {it: CountingSigner(Ed25519Signer.generate(), tally) for it in self.ids}
@@ -41,11 +41,11 @@ class Bench:
         self._counter = 0
 
     def operations(self, count: int) -> tuple[Operation, ...]:
-        """``count`` small operations."""
+        """Return ``count`` small operations."""
         return tuple(Frozen(CommandId(f"{self._counter}-{number}")) for number in range(count))
 
     def submission(self, operations: tuple[Operation, ...]) -> bytes:
-        """The next submission, one signature over all its operations."""
+        """Return the next submission, with one signature covering all ``operations``."""
         self._counter += 1
         epoch = self.genesis.epoch
         payload = encode(Submission(self._cluster, epoch, OPERATOR, self._counter, operations))

@@ -1,10 +1,12 @@
-"""``bench consensus``: what a decision costs, beside exactly the signatures that it needed.
+"""``bench consensus``: the cost of a decision, relative to the signatures that it needs.
 
-Processor time, so that other processes on the machine matter little; three rounds, interleaved, of
-every shape; medians. In process there is no disk; over NATS every vote log is synced (fdatasync).
+The benchmark measures CPU time, so other processes have little effect, and reports medians of three
+interleaved rounds of every configuration. The in-process variant uses no disk; over NATS, every
+vote log is synced with fdatasync.
 
-Decisions are made in rows, each followed by its floor, so that both meet the same machine. Where there
-is an aim, a row goes from one checkpoint to the next, so that each pays for one.
+Each series of decisions is followed directly by its signatures alone (the floor), so both run under
+the same conditions. In configurations with a target, a series spans one checkpoint period, so that
+it includes the cost of a checkpoint.
 """
 
 import asyncio
@@ -26,23 +28,25 @@ ROUNDS = 3
 SIZES = (4, 5, 7, 13)
 BATCHES = (1, 10, 100)
 AIMED_AT = 5
-"""The aims are stated for so many replicas; the other sizes stand beside them."""
+"""The replica count to which the targets apply. Other sizes are reported for comparison."""
 ROWS = 4
-"""How many rows make a round of what has an aim, in turn; of the rest it is one."""
+"""Series of decisions per round for configurations with a target. The others get one."""
 IN_PROCESS_AIM = 1.2
 OVER_NATS_AIM = 1.5
 BATCH_AIM = 90.0
 SETTINGS = settings_for(AIMED_AT, 1)
 BUSY = SETTINGS.in_flight
 UNDER_WAY = (1, BUSY)
-"""Decisions at a time over NATS: one after the other, which says how long one takes, and as many as
-a primary has under way, which says what a busy swarm pays for one."""
+"""Numbers of concurrent decisions to test over NATS.
+
+One at a time measures latency. The primary's in-flight limit measures the cost per decision in a busy swarm.
+"""
 SHAPES = [*(Shape(n, 1, batch) for n in SIZES for batch in BATCHES), Shape(AIMED_AT, 100, 1)]
 AIMED = [shape for shape in SHAPES if shape.n == AIMED_AT and shape.submissions == 1]
 
 
 class Load(NamedTuple):
-    """What is asked of the replicas over NATS."""
+    """A workload for the NATS benchmark: concurrent decisions and batch size."""
 
     under_way: int
     batch: int
@@ -53,12 +57,15 @@ BUSY_LOADS = [load for load in LOADS if load.under_way == BUSY]
 
 
 def measure(folder: Path | None = None, say: Say = lambda _: None) -> list[Figure]:
-    """All figures; ``folder`` takes the ledgers of the replicas over NATS, ``say`` how it goes."""
+    """Run the consensus benchmark and return its results.
+
+    The replicas that run over NATS keep their ledgers in ``folder``. ``say`` receives progress messages.
+    """
     sitting = Sitting.of(say)
     rings = {shape: Ring(shape) for shape in SHAPES}
     for ring in rings.values():
         ring.measure(1)
-    gc.freeze()  # As an agent does once it has begun: no decision pays for all these rings.
+    gc.freeze()  # As in an agent after startup; keeps GC of these objects out of the timing.
 
     def one_round(number: int) -> Round:
         found = _one_round(rings, folder)
@@ -74,7 +81,7 @@ def measure(folder: Path | None = None, say: Say = lambda _: None) -> list[Figur
 
 
 class Round(NamedTuple):
-    """What one round found of everything."""
+    """The measurements of one round, for all configurations."""
 
     in_process: dict[Shape, list[Cost]]
     over_nats: dict[Load, list[BusCost]]
@@ -120,7 +127,7 @@ def _bus(over: dict[Load, list[BusCost]]) -> Iterable[Figure]:
         figure.beside["server_ms"] = _median(cost.server_ms for cost in costs)
         yield figure
         if load.under_way > 1:
-            continue  # How long they wait for each other is no latency of the protocol.
+            continue  # Queueing behind concurrent decisions is not protocol latency.
         latencies = [cost.latency_ms / cost.echo_ms for cost in costs]
         yield Figure(
             f"latency {shape}", round(median(latencies), 1), "echoes",
@@ -135,7 +142,7 @@ def _bus(over: dict[Load, list[BusCost]]) -> Iterable[Figure]:
 def _batching(found: dict[Shape, list[Cost]]) -> Iterable[Figure]:
     for n in SIZES:
         single, hundred = (found[Shape(n, 1, batch)] for batch in (1, 100))
-        # Each row beside the one of the same turn: what the machine did in between is no difference.
+        # Compare series from the same pass, so that changes in machine load cancel out.
         ratio = median(
             (many.operations / many.cpu_ms) / (one.operations / one.cpu_ms)
             for one, many in zip(single, hundred, strict=True)

@@ -1,7 +1,8 @@
-"""``main.py bench council``: are wrong plans refused and right ones accepted, by the agents' own methods?
+"""``main.py bench council``: how reliably the agents reject wrong plans and accept right ones.
 
-Two hundred seeded plans that sound right and are not, and the right one for each fault beside them, judged by
-the five brains on windows of their own, in virtual time. Votes are counted as the council counts them.
+The benchmark generates 200 seeded plans that are plausible but wrong, plus the right plan for each
+fault. Each of the five agents assesses them on its own telemetry window, in virtual time. Votes are
+counted as in the state machine.
 """
 
 import random
@@ -26,12 +27,12 @@ SEEDS = 200
 AIM = 95.0
 CALM_S = 45
 KNOWN_AFTER_S = (4, 8)
-"""Between these many seconds after something broke a plan is proposed."""
+"""Range of the delay between a fault and the proposal of a plan, in seconds."""
 ASKED = 3
-"""Seconds in a row in which an agent that abstains is asked again."""
+"""Number of consecutive seconds in which an abstaining agent is asked for its verdict."""
 TOLD_EVERY = 20
 LOST = 0.02
-"""Of all scrapes: no two agents see quite the same."""
+"""Fraction of scrapes that are lost, so that no two agents see exactly the same data."""
 BRAINS: Mapping[str, Callable[[SlidingWindow, Manifest, Plan, int], Judgement]] = MappingProxyType(
     {
         "detection": detection.assess,
@@ -44,32 +45,32 @@ BRAINS: Mapping[str, Callable[[SlidingWindow, Manifest, Plan, int], Judgement]] 
 
 
 class Case(msgspec.Struct, frozen=True):
-    """One plan, and what became of it."""
+    """A proposed plan with the agents' verdicts on it."""
 
     seed: int
     wrong: str | None
-    """What is wrong with it; None for the right plan."""
+    """What is wrong with the plan, or None for the right plan."""
     truth: str
     plan: Plan
     verdicts: Mapping[str, Verdict]
     refused_by_catalogue: bool = False
     source: str = ""
-    """Who wanted it, where that was no judge."""
+    """The origin of the plan, if it did not come from an agent."""
 
     @property
     def is_carried(self) -> bool:
-        """Whether the council would carry it out."""
+        """Whether the plan has enough votes to be executed and the catalog allows it."""
         needed = 4 if self.plan.risk is Risk.HIGH else 3
         accepted = sum(it is Verdict.ACCEPT for it in self.verdicts.values())
         return not self.refused_by_catalogue and accepted >= needed
 
     def errs(self, agent: str) -> bool:
-        """Whether an agent helps what is wrong, or does not help what is right."""
+        """Check whether ``agent`` accepted a wrong plan or failed to accept a right one."""
         return (self.verdicts[agent] is Verdict.ACCEPT) is (self.wrong is not None)
 
 
 def judged(seed: int) -> list[Case]:
-    """The wrong plan of one seed and, where something is broken, the right one."""
+    """Have the agents assess one seed's wrong plan and, if there is a fault, the right plan."""
     chance = random.Random(f"council:{seed}")
     wrong = tuple(Wrong)[seed % len(Wrong)]
     stream = ShopStream(seed=seed)
@@ -99,7 +100,7 @@ def judged(seed: int) -> list[Case]:
 
 
 def bench(say: Say, seeds: int = SEEDS) -> list[Figure]:
-    """Judge a plan of each kind for ``seeds`` seeds; what the council and each agent made of them."""
+    """Assess the plans of ``seeds`` seeds and return the accuracy of the quorum and each agent."""
     sitting = Sitting.of(say)
 
     def judge(seed: int) -> list[Case]:
@@ -111,7 +112,7 @@ def bench(say: Say, seeds: int = SEEDS) -> list[Figure]:
 
 
 def figures(cases: Sequence[Case]) -> list[Figure]:
-    """What is to be printed of all cases (pure)."""
+    """Summarize the assessed plans as benchmark results. No I/O."""
     wrong = [case for case in cases if case.wrong is not None]
     right = [case for case in cases if case.wrong is None]
     by_kind = {
@@ -138,7 +139,7 @@ def figures(cases: Sequence[Case]) -> list[Figure]:
 
 
 def _in_common(wrong: Sequence[Case]) -> Figure:
-    """How often two agents fall for the same wrong plan, beside what chance alone would give."""
+    """Return how often two agents accept the same wrong plan, and the rate expected by chance."""
     pairs = list(combinations(BRAINS, 2))
     both = [_percent(it.errs(a) and it.errs(b) for it in wrong) for a, b in pairs]
     apart = [

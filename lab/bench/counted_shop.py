@@ -1,8 +1,8 @@
-"""A shop that exists as counters only: what the collector would read of it, second by second.
+"""A simulated shop that produces the counters the collector would scrape each second.
 
-Requests are drawn one by one from a seeded generator and walk the call graph, so failures travel
-upstream, retries and half-read seconds happen, and a dead service is called in vain. It is an
-input for pure brains; the real fleet stands in ``chaos.fleet``.
+A seeded generator creates each request and follows it through the call graph, so failures propagate
+upstream, retries and partial scrapes occur, and calls to a dead service fail. It provides input for
+the agents' decision logic. The real demo fleet is in ``chaos.fleet``.
 """
 
 import random
@@ -42,45 +42,45 @@ WELL, SILENT, REFUSED = HealthAnswer.WELL, HealthAnswer.SILENT, HealthAnswer.REF
 
 @dataclass
 class Harm:
-    """What is wrong with one service now."""
+    """The current fault symptoms of one simulated service."""
 
     error_share: float = 0.0
     delay_ms: int = 0
     patience_ms: int = 0
-    """How long its callers wait for it before they give up; 0 for as long as it takes."""
+    """The callers' timeout for this service, or 0 for no timeout."""
     dead: bool = False
     hung: bool = False
     leaked_files: int = 0
-    """A second, of ``MOST_FILES``."""
+    """File descriptors leaked per second. The limit is ``MOST_FILES``."""
     flooded: bool = False
-    """Whether its callers ask again and again, and wait in vain each time."""
+    """Whether callers retry repeatedly and time out on every attempt."""
     starved: bool = False
-    """Whether it works on, and answers nobody in time."""
+    """Whether the service keeps running but responds to no request in time."""
     answers_ms: int = 0
-    """How long it takes to say that it is well; of a starved one, 0 is longer than anybody waits."""
+    """Health check latency. For a starved service, 0 means that the check times out."""
     waits: frozenset[str] = frozenset()
-    """Of a database: who waits for a lock."""
+    """For a database: the callers that are blocked on a lock."""
     refuses: frozenset[str] = frozenset()
-    """Of a database: whose statements it refuses at once."""
+    """For a database: the callers whose statements are rejected immediately."""
 
 
 class Ill(StrEnum):
-    """What is wrong with a link while both of its ends are well."""
+    """A failure of the link between two healthy services."""
 
     SPOILS = "spoils"
-    """Answers arrive as failures."""
+    """Responses arrive as errors."""
     SWALLOWS = "swallows"
     RESETS = "resets"
     SLOW = "slow"
     NAMELESS = "nameless"
-    """The callee's name is not known any more."""
+    """The callee's host name no longer resolves."""
 
 
 ANSWERS_MS = 10
 LATE_MS = 1_300
 GIVEN_UP_MS = 1_001
 READ_EVERY = 5
-"""Seconds between two readings of what a service counts itself."""
+"""Seconds between scrapes of a service's own counters."""
 
 
 MOST_FILES = 256
@@ -92,7 +92,7 @@ DIALS = {
     "redis": (Dial(Knob.CACHE_MB, "64", ("128",)),),
     "postgres": (),
 }
-"""What can be turned, by the kind of a service."""
+"""The adjustable runtime parameters for each kind of service."""
 
 
 @dataclass
@@ -109,7 +109,7 @@ class Counters:
 
 @dataclass
 class ShopStream:
-    """Grows counters by the second and hands them to windows."""
+    """A shop simulation that advances counters each second and feeds them to sliding windows."""
 
     seed: int = 1
     per_second: float = 15.0
@@ -119,7 +119,7 @@ class ShopStream:
     now_ms: int = START_MS
     harm: dict[str, Harm] = field(default_factory=dict)
     ill: dict[tuple[str, str], Ill] = field(default_factory=dict)
-    """By caller and callee."""
+    """Link failures, keyed by caller and callee."""
 
     def __post_init__(self) -> None:
         self.random = random.Random(self.seed)
@@ -138,13 +138,13 @@ class ShopStream:
         self.files = {spec.name: 28 for spec in self.manifest.service}
         self.seconds = 0
         self.served = {spec.name: Counters() for spec in self.manifest.service}
-        """What each service counts itself."""
+        """The counters that each service reports about itself."""
         self.logged: dict[tuple[str, str, str], int] = {}
 
-    # --- what happens -------------------------------------------------------------------------
+    # --- faults and changes -----------------------------------------------------------------------
 
     def release(self, service: str, release: str, harm: Harm | None = None) -> None:
-        """A new release of ``service`` goes live, harmless unless told otherwise."""
+        """Deploy a new release of ``service``. It is healthy unless ``harm`` is given."""
         old = self.status[ServiceName(service)]
         assert old.generation is not None
         run = Generation(old.generation.pid + 1_000, self.now_ms, release)
@@ -154,13 +154,13 @@ class ShopStream:
         self.harm[service] = harm or Harm()
 
     def kill(self, service: str) -> None:
-        """``service`` is gone."""
+        """Kill the process of ``service``."""
         old = self.status[ServiceName(service)]
         self.status[old.name] = replace(old, alive=False, exit="signal 9")
         self.harm[service] = Harm(dead=True)
 
     def restart(self, service: str) -> None:
-        """``service`` runs again, well."""
+        """Restart ``service`` in a healthy state."""
         old = self.status[ServiceName(service)]
         assert old.generation is not None
         run = Generation(old.generation.pid + 1_000, self.now_ms, old.generation.release)
@@ -169,19 +169,19 @@ class ShopStream:
         self.files[old.name] = 28
 
     def configure(self, service: str, harm: Harm | None = None) -> None:
-        """Another configuration of ``service`` goes live, harmless unless told otherwise."""
+        """Apply a new configuration to ``service``. It is healthy unless ``harm`` is given."""
         self._turn(service, Dial(Knob.SETTINGS, "r2", ("r1",), since_ms=self.now_ms))
         self.harm[service] = harm or Harm()
 
     def lock(self, database: str, *callers: str) -> None:
-        """A session in ``database`` holds what the statements of ``callers`` need."""
+        """Make a session in ``database`` hold a lock that blocks the statements of ``callers``."""
         self.harm[database] = Harm(waits=frozenset(callers))
         held = Blocker("7001", self.now_ms - 30_000, 3 * len(callers), self.now_ms)
         name = ServiceName(database)
         self.status[name] = replace(self.status[name], blockers=(held,))
 
     def fill(self, cache: str) -> None:
-        """``cache`` has no room left, and refuses what is new."""
+        """Fill ``cache`` so that it rejects new entries."""
         self._turn(cache, Dial(Knob.CACHE_MB, "64", ("128",), is_full=True))
         self.harm[cache] = Harm(error_share=1.0)
 
@@ -191,7 +191,7 @@ class ShopStream:
         self.status[old.name] = replace(old, dials=dials)
 
     def live(self, seconds: int, *windows: SlidingWindow, lost: float = 0.0) -> None:
-        """Let seconds pass; each window sees each of them, except for scrapes lost by chance."""
+        """Simulate ``seconds`` seconds and feed each window, losing the fraction ``lost`` of scrapes."""
         for _ in range(seconds):
             self._second()
             self.now_ms += 1_000 + self.random.randint(-40, 40)
@@ -206,7 +206,7 @@ class ShopStream:
             self.logged.clear()
 
     def stall(self, milliseconds: int) -> None:
-        """The machine stands still: what is under way becomes late, nothing is scraped."""
+        """Simulate a machine stall: requests in flight become late and nothing is scraped."""
         self.now_ms += milliseconds
         for link in (("customers", GATEWAY), ("gateway", CATALOG), ("gateway", ORDERS)):
             if link in self.links:
@@ -214,10 +214,10 @@ class ShopStream:
                 self.links[link].late += 6
                 self.links[link].busy_ms += 6 * milliseconds
 
-    # --- what is read -------------------------------------------------------------------------
+    # --- telemetry --------------------------------------------------------------------------------
 
     def observe(self) -> list[Observation]:
-        """One round of the collector."""
+        """Return the observations of one collector scrape."""
         at = self.now_ms
         found: list[Observation] = [
             LinkSeen(
@@ -238,7 +238,7 @@ class ShopStream:
         return found
 
     def _counted(self) -> list[ServiceSeen]:
-        """What the services that answer say of themselves, every now and then."""
+        """Return the own counters of each responsive service, once every ``READ_EVERY`` seconds."""
         found: list[ServiceSeen] = []
         for name, counts in self.served.items():
             harm, run = self.harm.get(name, Harm()), self.status[name].generation
@@ -249,14 +249,14 @@ class ShopStream:
         return found
 
     def _using(self, status: ServiceStatus) -> ServiceStatus:
-        """The status with what its run uses; connections come and go."""
+        """Add file descriptor usage to ``status``, with jitter for opening and closing connections."""
         if not status.alive:
             return status
         used = min(MOST_FILES, self.files[status.name] + self.seconds * 5 % 4)
         uses = (Use(SignalKind.FILES, used, MOST_FILES),)
         return replace(status, uses=uses)
 
-    # --- one second ---------------------------------------------------------------------------
+    # --- simulation of one second -----------------------------------------------------------------
 
     def _second(self) -> None:
         self.seconds += 1
@@ -269,12 +269,12 @@ class ShopStream:
             self._call(outside, entry, self._journey(entry))
 
     def _journey(self, entry: str) -> str:
-        """Which of the entry's callees this customer needs."""
+        """Choose at random which callee of the entry service a customer request needs."""
         callees = [c.callee for c in self.manifest.call if c.caller == entry]
         return self.random.choices(callees, weights=[45, 30, 25][: len(callees)])[0]
 
     def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
-        """Whether one call failed, and how long it took."""
+        """Simulate one call. Return whether it failed and its duration in milliseconds."""
         counters, harm = self.links[caller, callee], self.harm.get(callee, Harm())
         ill = self.ill.get((caller, callee))
         if ill is Ill.NAMELESS:
@@ -306,7 +306,7 @@ class ShopStream:
         return failed, took_ms
 
     def _statement(self, caller: str, counters: Counters, harm: Harm) -> tuple[bool, int]:
-        """One statement on a pooled connection; a dead database refuses a new connection."""
+        """Simulate one statement on a pooled connection. A dead database refuses the connection."""
         if harm.dead:
             counters.connect_failures += 1
             return True, 2
@@ -357,7 +357,7 @@ class ShopStream:
 
 
 def renamed(manifest: Manifest, names: dict[str, str]) -> Manifest:
-    """The same fleet under other names."""
+    """Return a copy of ``manifest`` with its services renamed according to ``names``."""
 
     def name(old: str) -> ServiceName:
         return ServiceName(names.get(old, old))

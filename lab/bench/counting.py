@@ -1,4 +1,4 @@
-"""Signatures that a run makes and checks, noted while it works and done again bare: the floor."""
+"""Recording and replay of signature operations, to measure the minimum cost of consensus."""
 
 from time import process_time
 
@@ -6,23 +6,22 @@ from engine.signing import Domain, Ed25519Signer, Ed25519Verifier
 
 
 class Tally:
-    """Every signature that was made or checked since the last ``clear``."""
+    """All signatures created or verified since the last ``clear``."""
 
     def __init__(self) -> None:
-        """Start empty."""
         self.signed: list[tuple[Ed25519Signer, Domain, bytes]] = []
         self.checked: list[tuple[bytes, Domain, bytes, bytes]] = []
 
     def clear(self) -> None:
-        """Forget what was noted."""
+        """Discard all recorded signatures."""
         self.signed.clear()
         self.checked.clear()
 
     def floor_s(self) -> float:
-        """Processor seconds that exactly these signatures and checks cost, and nothing else.
+        """Return the CPU seconds needed to repeat just the recorded signing and verification.
 
-        Keys are parsed before, as replicas have them parsed, and what is done is noted again, so that
-        noting weighs on neither side.
+        Keys are parsed beforehand, as in a replica. The replay is recorded too, so that both sides
+        of the comparison have the same recording overhead.
         """
         again = Tally()
         signed = [(CountingSigner(signer, again), domain, it) for signer, domain, it in self.signed]
@@ -38,33 +37,33 @@ class Tally:
 
 
 class CountingSigner:
-    """A signer that notes what it signs."""
+    """A signer that records everything it signs."""
 
     def __init__(self, signer: Ed25519Signer, tally: Tally) -> None:
-        """Sign with ``signer``."""
+        """Wrap ``signer`` and record its signatures in ``tally``."""
         self._signer = signer
         self._tally = tally
 
     @property
     def public_key(self) -> bytes:
-        """The 32 bytes that verify what ``sign`` returns."""
+        """The signer's 32-byte public key."""
         return self._signer.public_key
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        """A 64-byte signature over ``payload`` in ``domain``."""
+        """Return a 64-byte signature over ``payload`` in ``domain``."""
         self._tally.signed.append((self._signer, domain, payload))
         return self._signer.sign(domain, payload)
 
 
 class CountingVerifier:
-    """A verifier that notes what it is asked."""
+    """A verifier that records every verification request."""
 
     def __init__(self, tally: Tally) -> None:
-        """Verify as one process of its own would."""
+        """Create a verifier with its own state, as a separate process would have."""
         self._verify = Ed25519Verifier().verify
         self._note = tally.checked.append
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        """Whether ``signature`` over ``payload`` in ``domain`` was made by ``public_key``."""
+        """Check whether ``signature`` over ``payload`` in ``domain`` is valid for ``public_key``."""
         self._note((public_key, domain, payload, signature))
         return self._verify(public_key, domain, payload, signature)

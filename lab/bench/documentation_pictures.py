@@ -1,7 +1,8 @@
-"""Which moments of recorded runs are shown in the documentation, and the pictures of them.
+"""Screenshots of recorded incidents for the documentation.
 
-A moment is found by what happens at it, never by its time: a run that is recorded anew gives the
-same pictures. The larger swarm is the consensus simulator's, over the recorded fleet.
+Each moment is selected by an event, not by a timestamp, so a new recording gives equivalent
+screenshots. The large swarm comes from the consensus simulator and is shown above the recorded
+fleet.
 """
 
 import random
@@ -31,18 +32,18 @@ INCIDENTS = Path(__file__).resolve().parents[2] / "assets" / "incidents"
 COLOURS = 256
 NS = 1_000_000_000
 QUIET = 6
-"""Which quiet state stands for a quiet fleet: one in which traffic is measured."""
+"""Index of the healthy state to show for an idle fleet. It is late enough to include traffic."""
 
 
 class Shot(NamedTuple):
-    """One picture."""
+    """A named screenshot."""
 
     name: str
     picture: Picture
 
 
 def shots() -> Iterator[Shot]:
-    """Every picture of the documentation, one after the other."""
+    """Yield every screenshot for the documentation."""
     plain = read_recording(INCIDENTS / "kill-payments" / "ledger.sqlite")
     liar = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")
     yield from _of(plain, _PLAIN)
@@ -53,7 +54,7 @@ def shots() -> Iterator[Shot]:
 
 
 Find = Callable[[Session], float]
-"""When something is to be seen, in seconds of the timeline."""
+"""A function that returns the timeline position of a screenshot, in seconds."""
 
 
 def _of(
@@ -76,7 +77,7 @@ def _of(
 
 
 def _marked(kind: str, after_s: float, *, last: bool = False) -> Find:
-    """So long after the first (or last) thing of this kind in the incident's timeline."""
+    """Select the moment ``after_s`` after the incident's first (or last) event of this kind."""
 
     def find(session: Session) -> float:
         times = [mark.t_s for mark in session.timeline.marks() if mark.entry.kind == kind]
@@ -86,7 +87,10 @@ def _marked(kind: str, after_s: float, *, last: bool = False) -> Find:
 
 
 def _phase(kind: str, share: float) -> Find:
-    """While the messages of a phase of the incident's first round have gone so much of their way."""
+    """Select the moment when a consensus phase's messages have traveled ``share`` of their way.
+
+    The phase belongs to the incident's first consensus round.
+    """
 
     def find(session: Session) -> float:
         rows = session.scene.messages.rows
@@ -124,7 +128,7 @@ def _frames(session: Session) -> Iterator[Frame]:
 
 
 def _seen(what: str, after_s: float) -> Find:
-    """So long after a stage of the answer is seen to begin."""
+    """Select the moment ``after_s`` after a stage of the response appears on screen."""
 
     def find(session: Session) -> float:
         session.transport.scrub(session.timeline.last_s, 0.0)
@@ -137,7 +141,7 @@ def _seen(what: str, after_s: float) -> Find:
 
 
 def _in_round(session: Session) -> float:
-    """While the commits of the first round arrive."""
+    """Return the time at which the commits of the first round arrive."""
     rows = session.scene.messages.rows
     votes = rows.where((rows.kind == KIND_NAMES.index("commit")) & (rows.sequence_number == 1))
     return float(np.median(votes.arrive_s))
@@ -165,11 +169,11 @@ _TOLD: dict[str, Find] = {"presentation": _marked("closed", 0.6, last=True)}
 
 
 def swarm_of(n: int, fleet: Recording) -> Recording:
-    """A simulated cluster of ``n`` that orders two batches, over the fleet of a recording."""
+    """Record a simulated cluster of ``n`` agents ordering two batches, shown with ``fleet``."""
     tracer = Tracer(keep=True)
     f = (n - 1) // 3
     cluster = Cluster(n, f, 1, settings=settings_for(n, f), tracer=tracer)
-    # An even network: with a checkpoint after each batch, votes that come late are for a round long past.
+    # Use a uniform delay. With a checkpoint after each batch, late votes would be for an old round.
     cluster.network.delay_ms = (4, 6)
     for counter in (1, 2):
         cluster.submit(cluster.members.submission(counter))
@@ -179,7 +183,7 @@ def swarm_of(n: int, fleet: Recording) -> Recording:
 
 
 def load_of(n: int, fleet: Recording, messages: int = 5_000) -> Recording:
-    """``messages`` votes of one round between ``n`` agents, drawn by chance: a load, not a run."""
+    """Build a rendering load test with ``messages`` random votes among ``n`` agents."""
     chance = random.Random(1)
     ids = [f"{role}-{number}" for number in range(1, n // 5 + 1) for role in Role]
     events = []
@@ -205,7 +209,7 @@ def load_of(n: int, fleet: Recording, messages: int = 5_000) -> Recording:
 def over_quiet_fleet(
     fleet: Recording, roles: dict[str, str], events: tuple[TraceEvent, ...]
 ) -> Recording:
-    """A recording of other agents, beside a quiet fleet."""
+    """Build a recording that shows the given agents and messages with a healthy fleet."""
     n = len(roles)
     f = (n - 1) // 3
     ids = list(roles)
@@ -240,7 +244,7 @@ def _is_quiet(state: ScreenState) -> bool:
 
 
 def save(picture: Picture, path: Path) -> None:
-    """Write a small PNG: 256 colours, chosen so that rare hues keep theirs."""
+    """Write a compact 256-color PNG, with a palette that preserves rare hues."""
     colours, counts = np.unique(picture.reshape(-1, 3) & 0xFC, axis=0, return_counts=True)
     weighed = np.repeat(colours, np.maximum(1, counts**0.42).astype(np.int64), axis=0)
     side = int(np.ceil(len(weighed) ** 0.5))

@@ -1,4 +1,4 @@
-"""What may be wrong with a counted shop, drawn by a seed (pure)."""
+"""Seeded random faults for the simulated shop. No I/O."""
 
 import random
 from collections.abc import Callable, Mapping
@@ -73,7 +73,7 @@ MENDABLE: Mapping[str, Draw] = MappingProxyType(
         "an ill link": _ill_way,
     }
 )
-"""What some repair ends."""
+"""Generators for the faults that a repair can fix."""
 OTHERS: Mapping[str, Draw | None] = MappingProxyType(
     {
         "a passing trouble": _passing,
@@ -82,4 +82,4 @@ OTHERS: Mapping[str, Draw | None] = MappingProxyType(
         "nothing": None,
     }
 )
-"""What no repair is right for."""
+"""Generators for the cases in which no repair is correct."""

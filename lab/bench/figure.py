@@ -1,25 +1,25 @@
-"""What a benchmark says of one thing it measured."""
+"""The result type that all benchmarks return, and its table format."""
 
 import msgspec
 
 
 class Figure(msgspec.Struct, frozen=True):
-    """One measured figure and what it should be."""
+    """One benchmark result with its target."""
 
     name: str
     value: float
     unit: str
     aim: float
-    """0 where none is stated: such a figure stands beside the others."""
+    """The target value, or 0 if the result is only informational."""
     better: str
-    """``lower`` or ``higher``."""
+    """Which direction is better: ``lower`` or ``higher``."""
     holds: bool
     beside: dict[str, float]
-    """The spread and the number of runs, and what it is to be compared with."""
+    """Supporting values, such as the spread, the number of runs and comparison figures."""
 
 
 def table(figures: list[Figure]) -> str:
-    """The figures as a table, each with its aim and whether it holds."""
+    """Format the results as a Markdown table that shows whether each meets its target."""
     lines = ["| figure | value | aim | holds | beside |", "| --- | --- | --- | --- | --- |"]
     for row in figures:
         sign = "≤" if row.better == "lower" else "≥"

@@ -1,8 +1,9 @@
-"""``main.py bench five``: do five agents that must agree serve customers better than something simpler?
+"""``main.py bench five``: comparison of a five-agent quorum with simpler responders.
 
-The same faults, drawn by the same seeds, in a counted shop whose hands are the same for all: five agents with a
-quorum, one agent whose judgement acts alone, a runbook that has every repair of theirs, and what a platform does
-by itself. Time is virtual. What an action was worth is the shop's word (``lab.bench.mended_shop``).
+Each responder gets the same seeded faults and the same repairs in the simulated shop, in virtual
+time. The responders are five agents with a quorum, a single agent, a runbook, and a platform's
+built-in self-healing. The simulation (``lab.bench.mended_shop``) decides whether an action was
+right.
 """
 
 import random
@@ -28,56 +29,59 @@ from lab.bench.sitting import Say, Sitting
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
 
 ROUNDS = 8
-"""Of all kinds of faults; each round is drawn anew."""
+"""Number of rounds. Each round generates a new case for every kind of fault."""
 KEPT_BACK = 1_000
-"""Seeds from here on are reported. The judges were improved while looking at lower ones only."""
+"""First seed of the held-out test set. The agents were tuned only on lower seeds."""
 CALM_S, MOST_S, AFTER_S = 45, 60, 12
-"""Before the fault, at most after it, and after customers are served again: what is done then counts, too."""
+"""Seconds simulated before the fault, at most after the fault, and after recovery.
+
+Actions taken after recovery also count.
+"""
 LOST = 0.02
-"""Of all readings: no two watchers see quite the same."""
+"""Fraction of scrapes that are lost, so that no two observers see exactly the same data."""
 RELEASED_SHARE, RELEASED_S = 1 / 3, 15
-"""Of the cases, and before the fault: a harmless release of somebody else."""
+"""Fraction of cases with a harmless release of another service, and its seconds before the fault."""
 ILL_SIGHTED = 1 / 4
-"""Of the cases: something is wrong with one watcher. Of five agents it is one, too."""
+"""Fraction of cases in which one observer is faulty. With five agents, only one is affected."""
 
 
 class Sees(StrEnum):
-    """What one watcher makes of a service that is well."""
+    """The way in which a faulty observer misperceives a healthy service."""
 
     SILENCE = "cut off"
-    """His own questions do not reach it."""
+    """The observer's health checks do not reach the service."""
     RUIN = "deceived"
-    """All that he reads says that it is gone: he is broken, or somebody lies to him."""
+    """All of the observer's data shows the service as down, due to a defect or forged input."""
 
 
 class Case(NamedTuple):
-    """What happens in one run, whoever has to deal with it."""
+    """One test scenario, which is the same for every responder."""
 
     seed: int
     kind: str
     fault: Fault | None
     released: ServiceName | None
-    """Who got a harmless release shortly before."""
+    """The service that got a harmless release shortly before the fault."""
     misseen: ServiceName | None
-    """Whom one watcher sees wrongly, though all others do not."""
+    """The healthy service that one observer sees as failing."""
     sees: Sees
 
 
 class Run(NamedTuple):
-    """What came of it."""
+    """The result of one scenario under one responder."""
 
     case: Case
     served_s: int | None
-    """After the fault; None where customers were not served again."""
+    """Seconds from the fault to recovery, or None if the shop did not recover."""
     outcomes: tuple[Outcome, ...]
 
 
 Mend = Callable[[MendedShop], None]
-"""Looks once a second, and does what it would."""
+"""A responder's step function, which is called once per second and may perform repairs."""
 
 
 def drawn(seed: int) -> list[Case]:
-    """One case of each kind."""
+    """Generate one scenario for each kind of fault."""
     kinds: Mapping[str, Draw | None] = {**MENDABLE, **OTHERS}
     found = []
     for kind, draw in kinds.items():
@@ -91,7 +95,7 @@ def drawn(seed: int) -> list[Case]:
 
 
 def swarm(shop: MendedShop, watchers: Sequence[Watcher], only_judge: Role | None = None) -> Mend:
-    """Five agents; with one window and one judge, a single one that acts alone."""
+    """Create a five-agent responder, or a single agent if ``only_judge`` is given."""
     windows = [it.window for it in watchers] * (len(AGENTS) // len(watchers))
     agents = VirtualSwarm(dict(zip(AGENTS, windows, strict=True)), SHOP, only_judge=only_judge)
 
@@ -105,7 +109,7 @@ def swarm(shop: MendedShop, watchers: Sequence[Watcher], only_judge: Role | None
 def scripted(
     script: Callable[[], Platform | Rulebook], shop: MendedShop, watchers: Sequence[Watcher]
 ) -> Mend:
-    """Something that follows its rules."""
+    """Create a responder that follows the fixed rules of ``script``."""
     rules = script()
 
     def mend(_: MendedShop) -> None:
@@ -117,7 +121,7 @@ def scripted(
 
 
 class Responder(NamedTuple):
-    """Who deals with it."""
+    """A response strategy that the benchmark compares."""
 
     name: str
     begin: Callable[[MendedShop, Sequence[Watcher]], Mend]
@@ -135,7 +139,7 @@ RESPONDERS = (FIVE, *ALONE, RUNBOOK, PLATFORM, QUICK)
 
 
 def lived(case: Case, responder: Responder) -> Run:
-    """One case under one responder."""
+    """Simulate one scenario with one responder."""
     shop = MendedShop(seed=case.seed)
     watchers = [
         Watcher(SlidingWindow(SHOP), random.Random(f"{case.seed}:{it}"), LOST)
@@ -164,7 +168,7 @@ def lived(case: Case, responder: Responder) -> Run:
 
 
 def _sight(service: ServiceName, sees: Sees) -> Sight:
-    """What somebody sees who has ``service`` wrong."""
+    """Return a filter that makes ``service`` look faulty to an observer."""
 
     def seen(it: Observation) -> Observation:
         match it:
@@ -181,11 +185,11 @@ def _sight(service: ServiceName, sees: Sees) -> Sight:
     return seen
 
 
-# --- what came of it -----------------------------------------------------------------------------
+# --- results --------------------------------------------------------------------------------------
 
 
 def bench(say: Say, rounds: int = ROUNDS, first: int = KEPT_BACK) -> list[Figure]:
-    """Let everybody deal with the same cases."""
+    """Run every responder on the same scenarios and return the results."""
     sitting = Sitting.of(say)
 
     def one_round(number: int) -> dict[str, list[Run]]:
@@ -199,7 +203,7 @@ def bench(say: Say, rounds: int = ROUNDS, first: int = KEPT_BACK) -> list[Figure
 
 
 def figures(runs: Mapping[str, Sequence[Run]]) -> list[Figure]:
-    """Two rows for each responder: while all watchers are honest, and while one is deceived (pure)."""
+    """Return two rows per responder: without and with a deceived observer. No I/O."""
     honest = [
         _row(name, [it for it in all_of if not _deceives(it)]) for name, all_of in runs.items()
     ]

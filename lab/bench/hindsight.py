@@ -1,4 +1,4 @@
-"""What judging a month of a past costs: a thousand series, a value a minute, on two cores."""
+"""Benchmark of backtesting one month of 1,000 series at one-minute resolution on two cores."""
 
 import resource
 import time
@@ -21,7 +21,7 @@ START_S = 1_700_000_000.0
 
 
 def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
-    """Judge eight hours of quiet telemetry, in processor time; a month takes so many times more."""
+    """Measure the CPU time to analyze eight hours of healthy telemetry and extrapolate to a month."""
     sitting = Sitting.of(say)
 
     def one_round(number: int) -> float:

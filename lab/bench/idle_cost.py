@@ -1,4 +1,4 @@
-"""What the swarm costs while nothing happens, and how long a start takes: read from the kernel."""
+"""Benchmark of the swarm's startup time and its idle CPU and memory use, read from ``/proc``."""
 
 import asyncio
 import os
@@ -24,23 +24,23 @@ _TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class Sample(msgspec.Struct, frozen=True):
-    """One start and one stretch of idling."""
+    """Measurements from one startup and the idle period after it."""
 
     start_s: float
     cpu_percent: float
-    """Of one core: engine, actuator, NATS and five agents together."""
+    """CPU use of the engine, actuator, NATS and five agents together, in percent of one core."""
     pss_mb: float
     cpu_by_process: dict[str, float]
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time that a process has used, from ``/proc/PID/stat``."""
+    """Return the user and system CPU time that a process has used, from ``/proc/PID/stat``."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / _TICKS
 
 
 def pss_mb(pid: int) -> float:
-    """Proportional set size in MB, from ``/proc/PID/smaps_rollup``."""
+    """Return a process's proportional set size in MB, from ``/proc/PID/smaps_rollup``."""
     for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines():
         if line.startswith("Pss:"):
             return int(line.split()[1]) / 1024
@@ -48,10 +48,10 @@ def pss_mb(pid: int) -> float:
 
 
 async def sample(idle_s: float) -> Sample:
-    """Start a world, wait until it is ready, let it idle and measure.
+    """Start the demo shop and the swarm, wait until they are ready, and measure the idle swarm.
 
     Raises:
-        BrokenWorld: it did not get ready.
+        BrokenWorld: They did not become ready.
     """
     began = time.monotonic()
     paths = environment.prepare(environment.manifest_path("shop"), DRILL_RULES)
@@ -86,7 +86,7 @@ async def _idle(running: World, start_s: float, idle_s: float) -> Sample:
 
 
 def figures(samples: list[Sample], say: Say = lambda _: None) -> list[Figure]:
-    """Median and range of each figure over all samples; what takes time beside the reference work."""
+    """Return the median and range of each measurement, with times relative to the reference workload."""
     if not samples:
         return []
     sitting = Sitting.of(say)

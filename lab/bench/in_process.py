@@ -1,7 +1,7 @@
-"""Decisions of a whole committee in one thread: protocol, codec and signatures, nothing else.
+"""Single-threaded consensus benchmark that measures only protocol, encoding and signatures.
 
-No disk and no network: what the replicas ask for is handed on at once. Every replica keeps its own
-memory of signatures that were good, as a process of its own would.
+There is no disk or network, and messages are delivered immediately. Each replica has its own cache
+of verified signatures, as it would in a separate process.
 """
 
 from collections import deque
@@ -22,11 +22,11 @@ from lab.bench.committee import Bench
 from lab.bench.counting import CountingVerifier, Tally
 
 TOLD = (Broadcast, Execute, Send)
-"""The effects that mean something here: there is no disk, no author and no screen."""
+"""The effects that the benchmark handles. Those for disk, clients and UI are ignored."""
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """What one decision cost."""
+    """The average cost of one consensus decision."""
 
     cpu_ms: float
     floor_ms: float
@@ -36,7 +36,7 @@ class Cost(msgspec.Struct, frozen=True):
 
 
 class Shape(msgspec.Struct, frozen=True):
-    """What is measured: replicas, submissions in a batch, operations in a submission."""
+    """A benchmark configuration: replicas, submissions per batch and operations per submission."""
 
     n: int
     submissions: int
@@ -44,10 +44,9 @@ class Shape(msgspec.Struct, frozen=True):
 
 
 class Ring:
-    """``n`` replicas that hand each other everything at once."""
+    """A committee of ``n`` replicas whose messages are delivered immediately."""
 
     def __init__(self, shape: Shape) -> None:
-        """Start empty."""
         self.shape = shape
         self.tally = Tally()
         self.bench = bench = Bench(shape.n, self.tally)
@@ -66,9 +65,9 @@ class Ring:
         self._executed = 0
 
     def measure(self, decisions: int) -> Cost:
-        """The mean cost of one of ``decisions`` decisions, made one after the other."""
+        """Make ``decisions`` decisions in sequence and return their mean cost."""
         shape, tally = self.shape, self.tally
-        # What an author has to say is there before he says it: its making is no cost of ordering.
+        # Create the operations before timing starts, because that is not part of consensus.
         said = [
             [self.bench.operations(shape.operations) for _ in range(shape.submissions)]
             for _ in range(decisions)
@@ -93,10 +92,10 @@ class Ring:
         waiting = deque([(backups, Submit(submission)) for submission in batch])
         if len(batch) == 1:
             waiting.append(((leader,), Submit(*batch)))
-        else:  # All in one packet: one step of the leader makes one batch of them.
+        else:  # One packet, so that the leader puts all submissions into one batch.
             waiting.append(((leader,), Receive(backups[0], encode(Relay(batch)))))
-        # Handing on is no cost of ordering, so it costs little here: most steps leave a trace and nothing
-        # else, and types are told apart exactly.
+        # Delivery is not part of the measured cost, so keep it cheap: skip steps that emit only a
+        # trace, and compare types by identity.
         steps, others = self._steps, self._others
         while waiting:
             agents, event = waiting.popleft()

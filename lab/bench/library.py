@@ -1,4 +1,4 @@
-"""``bench library``: how long it takes to find a runbook among 100,000 entries."""
+"""``bench library``: latency of a runbook search among 100,000 entries."""
 
 import random
 import tempfile
@@ -21,7 +21,7 @@ VOCABULARY = 30_000
 
 
 def bench(rounds: int, sitting: Sitting) -> list[Figure]:
-    """Searches as people ask them, with and without a service: medians and the slowest of a round."""
+    """Time realistic searches with and without a service filter. Report median and slowest."""
     with tempfile.TemporaryDirectory() as scratch:
         shelf = Shelf(Path(scratch) / "library.sqlite")
         sitting(f"writing {ENTRIES:,} entries")
@@ -48,7 +48,7 @@ def _figure(sitting: Sitting, name: str, rounds: list[list[float]]) -> Figure:
 
 
 def _round(shelf: Shelf, seed: int) -> tuple[list[float], list[float]]:
-    """Milliseconds of each search, for any service and for one."""
+    """Return the milliseconds of each search, without and with a service filter."""
     words = _Words(1_000 + seed)
     anywhere, at_one = [], []
     for _ in range(QUESTIONS):
@@ -65,7 +65,7 @@ def _search_ms(shelf: Shelf, question: Question) -> float:
 
 
 class _Words:
-    """Made-up words, as common as those of a language are: the n-th comes up 1/n as often as the first."""
+    """Generator of synthetic words with a Zipf distribution, as in natural language."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)

@@ -1,6 +1,6 @@
-"""``bench library --task FILE``: how often a question in an engineer's words finds the alert that it is about.
+"""``bench library --task FILE``: how often a free-text question finds the alert it is about.
 
-The alerts are Ceph's own rules, as its package installs them; the questions lie here.
+The alerts are the Prometheus rules that Ceph's package installs. The questions are in this repository.
 """
 
 import re
@@ -22,29 +22,29 @@ QUESTIONS = Path(__file__).resolve().parents[2] / "assets" / "runbook-questions.
 MODEL = "Xenova/all-MiniLM-L6-v2"
 FIRST = 5
 BY_WORDS, BY_MEANING = 0.6, 0.7
-"""Of the questions, how many are to be answered."""
+"""Target fractions of questions answered, for keyword search and for semantic search."""
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|https?://\S+", re.DOTALL)
 
 
 class Asked(NamedTuple):
-    """A question, and the alerts that answer it."""
+    """A search question and the names of the alerts that are correct answers."""
 
     text: str
     right: frozenset[str]
 
 
 def questions() -> list[Asked]:
-    """Those that lie here."""
+    """Load the benchmark questions from the repository's assets."""
     lines = QUESTIONS.read_text(encoding="utf-8").splitlines()
     rows = (it.split(" | ") for it in lines if not it.startswith("#"))
     return [Asked(text, frozenset(names.split())) for text, names in rows]
 
 
 def alerts(rules: Path) -> Iterator[tuple[str, str]]:
-    """Each alert in a file of Prometheus by its name, with what it says.
+    """Yield the name and text of each alert in a Prometheus rules file.
 
     Raises:
-        Malformed: the file has none.
+        Malformed: The file is not a valid alert rules file.
     """
     import yaml
 
@@ -59,10 +59,10 @@ def alerts(rules: Path) -> Iterator[tuple[str, str]]:
 
 
 def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
-    """How many questions are answered by words, and with a model where its extra is installed.
+    """Count the questions answered by keyword search and, if installed, by semantic search.
 
     Raises:
-        Malformed: the alerts are not those that the questions are about.
+        Malformed: The file has none of the alerts that the questions refer to.
     """
     shelf = Shelf()
     try:
@@ -83,7 +83,7 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
             say(f"not measured with a model: {error}")
         else:
             finder = ByModel(near, MODEL, lambda: encoder)
-            finder.find(Question("disk"))  # Reads them all.
+            finder.find(Question("disk"))  # Warm-up, which embeds all entries.
             figures.append(_figure("by what they mean", asked, finder.find, BY_MEANING))
         return figures
     finally:

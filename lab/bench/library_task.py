@@ -1,7 +1,7 @@
-"""``bench library --task DIR``: how often an alert finds its runbook by what both say, without its name.
+"""``bench library --task DIR``: how often an alert's text finds its runbook, with names removed.
 
-The task is public: alerts of kube-prometheus and the runbooks of the prometheus-operator, among those of
-OpenShift. Who measures clones the three; nothing of them lies here.
+The data is public: kube-prometheus alerts and prometheus-operator runbooks, mixed with OpenShift
+runbooks as distractors. You must clone the three repositories; they are not included here.
 """
 
 import re
@@ -23,7 +23,7 @@ SOURCES = {
     "openshift": "https://github.com/openshift/runbooks",
     "rules": "https://github.com/prometheus-operator/kube-prometheus",
 }
-"""By the folder that it is cloned into."""
+"""Repository URLs, keyed by the directory to clone them into."""
 _FRONT = re.compile(r"\A---.*?\n---\n", re.DOTALL)
 _TITLE = re.compile(r"^title:\s*[\"']?(.+?)[\"']?\s*$", re.MULTILINE)
 _NOISE = re.compile(r"\{\{.*?\}\}|https?://\S+")
@@ -31,19 +31,19 @@ _SAID = ("summary", "description", "message")
 
 
 class Task(NamedTuple):
-    """What is to be found, and by what."""
+    """The runbooks to search and the alerts to use as queries."""
 
     runbooks: Sequence[str]
-    """Without their names."""
+    """Runbook texts with their alert names removed."""
     alerts: Sequence[tuple[str, int]]
-    """What each says without its name, and the place of its runbook."""
+    """Each alert's text with its name removed, and the index of its runbook."""
 
 
 def read_task(folder: Path) -> Task:
-    """The task in ``folder``.
+    """Load the runbooks and alerts from the clones in ``folder``.
 
     Raises:
-        Malformed: a clone is missing; says how to make it.
+        Malformed: A clone is missing. The message gives the ``git clone`` command.
     """
     for name, address in SOURCES.items():
         if not (folder / name).is_dir():
@@ -66,14 +66,14 @@ def read_task(folder: Path) -> Task:
 
 
 def _runbooks(folder: Path) -> Iterator[tuple[str, str]]:
-    """Each by its alert's name."""
+    """Yield the alert name and text of each runbook in ``folder``."""
     for path in sorted(folder.rglob("*.md")):
         if path.name not in ("README.md", "_index.md"):
             yield path.stem, path.read_text(encoding="utf-8", errors="replace")
 
 
 def _alerts(folder: Path) -> Iterator[tuple[str, list[str]]]:
-    """Each alert's name, and what it says."""
+    """Yield the name and annotation texts of each alert in ``folder``."""
     import yaml
 
     for path in sorted(folder.glob("*[rR]ule.yaml")):
@@ -89,7 +89,7 @@ def _said(annotations: Mapping[str, object]) -> list[str]:
 
 
 def _nameless(text: str, name: str) -> str:
-    """``text`` without front matter, links and placeholders, and without any name of its alert."""
+    """Remove front matter, links, placeholders and the alert's names from ``text``."""
     front = _FRONT.match(text)
     titles = _TITLE.findall(front[0]) if front else []
     text = _NOISE.sub(" ", text[front.end() :] if front else text)
@@ -99,7 +99,7 @@ def _nameless(text: str, name: str) -> str:
 
 
 def places(task: Task) -> list[int]:
-    """Where each alert's runbook stands among what is found, from 1 on; 0 where it is not there."""
+    """Return the 1-based search rank of each alert's runbook, or 0 if it was not found."""
     shelf = Shelf()
     try:
         entries = (runbook(f"{place}.md", text) for place, text in enumerate(task.runbooks))
@@ -116,10 +116,10 @@ def _place(library: Library, text: str, key: str) -> int:
 
 
 def bench(folder: Path) -> list[Figure]:
-    """The share of alerts whose runbook is among the first five.
+    """Measure the fraction of alerts whose runbook is among the top five results.
 
     Raises:
-        Malformed: the task cannot be read.
+        Malformed: The benchmark data cannot be read.
     """
     task = read_task(folder)
     found = places(task)

@@ -1,4 +1,4 @@
-"""What an agent's detector over a busy fleet costs: processor time, the longest look, and memory."""
+"""Benchmark of one agent's detector on a busy fleet: CPU time, slowest evaluation and memory."""
 
 import itertools
 import random
@@ -11,27 +11,30 @@ from engine.telemetry.records import Kind, LogRecord, Point, Span
 
 SERVICES, SECONDS = 200, 60
 SPANS = LINES = 2_000
-"""A second."""
+"""Spans and log lines per second."""
 SERIES_OF_A_SERVICE, SCRAPE_S = 100, 15
 METRICS = ("latency_p95_ms", "errors_total", "cpu_usage", "handled_total", "memory_bytes")
-"""In turn: of every five series one tells of time and one of failures."""
+"""Metric names, used in rotation, so one series in five is latency and one is errors."""
 LEARNT_S = 600
-"""Of metrics alone, before it is measured: so long nothing is judged yet."""
+"""Seconds of metrics fed in before measuring. The detector evaluates nothing during that time."""
 START_S = 1_700_000_000.0
 NAMES = [f"service-{number}" for number in range(SERVICES)]
 
 
 class Cost(NamedTuple):
-    """Of one agent's detector."""
+    """Resource usage of one agent's detector."""
 
     cores: float
     longest_look_ms: float
     memory_mib: float
-    """That its objects take after all of it."""
+    """Memory held by the detector's objects at the end."""
 
 
 def cost(seed: int, *, with_memory: bool = False) -> Cost:
-    """Feed a detector with a busy fleet; memory is measured in a run of its own, which it slows."""
+    """Feed busy telemetry to a detector and return its resource usage.
+
+    ``with_memory`` traces allocations, which slows the detector, so use it in a separate run.
+    """
     rng = random.Random(seed)
     if with_memory:
         tracemalloc.start()
@@ -62,7 +65,7 @@ def _take(watch: LiveDetector, records: list[Point | Span | LogRecord]) -> None:
 
 
 def _samples(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
-    """A fifteenth of the services tells all of its series."""
+    """Return all series of the services that are scraped in this second (one in 15)."""
     found: list[Point | Span | LogRecord] = []
     for service in NAMES[second % SCRAPE_S :: SCRAPE_S]:
         for number in range(SERIES_OF_A_SERVICE):
@@ -75,7 +78,7 @@ def _samples(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
 
 
 def _spans(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
-    """Calls between neighbours: what the callee did, and then what the caller waited for."""
+    """Return one second of spans: a server span and a client span for each call."""
     found: list[Point | Span | LogRecord] = []
     for number in range(SPANS // 2):
         place = rng.randrange(SERVICES - 1)
@@ -88,7 +91,7 @@ def _spans(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
 
 
 def _lines(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
-    """Templates, as an agent's window gets them."""
+    """Return one second of log records as templates, the form that an agent receives."""
     return [
         LogRecord(
             START_S + second, rng.choice(NAMES), "info", f"served order <number> in step {kind}"

@@ -1,4 +1,4 @@
-"""What a list of many calm fleets costs the screen that shows it."""
+"""Benchmark of the console's CPU use while it lists many healthy fleets."""
 
 import asyncio
 import tempfile
@@ -24,15 +24,15 @@ from lab.bench.sitting import Say, Sitting
 __all__ = ["bench"]
 
 FLEETS, SERVICES = 50, 200
-"""As many as 10,000 services are."""
+"""10,000 services in total."""
 WARM_S, MEASURED_S = 5, 15
 FRAME_S, WIDTH = 0.1, 140
-"""How often the console looks, and how wide it is."""
+"""The console's refresh interval in seconds and its width in columns."""
 AIM_PERCENT = 10.0
 
 
 def bench(say: Say) -> list[Figure]:
-    """Measure it once, which takes half a minute."""
+    """Run the benchmark once, which takes half a minute."""
     sitting = Sitting.of(say)
     found = sitting.rounds(1, lambda _: _measured())
     return [
@@ -57,7 +57,7 @@ def _measured() -> float:
 
 
 async def _looking(places: list[RunPaths]) -> float:
-    """Processor time of this thread alone: it does what the console does, and nothing else."""
+    """Poll and render the fleet list like the console, and return this thread's CPU percentage."""
     known = [Fleet(str(it.root), it.root.name, Place(it.root)) for it in places]
     watch = FleetPoller(lambda: known, lambda: time.time_ns() // 1_000_000)
     watching = asyncio.create_task(watch.run())
@@ -84,7 +84,7 @@ async def _frames(watch: FleetPoller, seconds: int) -> None:
 
 @contextmanager
 def _engines(places: list[RunPaths]) -> Generator[None]:
-    """A stream for each of ``places``, in another thread; every service says something new each second."""
+    """Serve a state stream for each of ``places`` from a thread, updating all services each second."""
     ready, over = threading.Event(), threading.Event()
 
     async def serve() -> None:

@@ -1,4 +1,4 @@
-"""What the window's measurements share: processes of their own, and figures with their aims."""
+"""Helpers for the 3D window benchmarks: running a subprocess and building results."""
 
 import os
 import subprocess
@@ -12,18 +12,18 @@ __all__ = ["Tell", "lower", "measured"]
 
 WITHIN_S = 300.0
 Tell = Callable[[str], None]
-"""Hears of the progress."""
+"""A callback that receives progress messages."""
 
 
 def measured(words: list[str], environment: Mapping[str, str]) -> str:
-    """The last line that a module of ours, run as a process of its own, printed.
+    """Run a Python module in a subprocess and return the last line that it printed.
 
     Args:
-        words: the module and its arguments.
-        environment: what it finds in its environment beside ours; ``GALLIUM_NOOP`` only from here.
+        words: The module name and its arguments.
+        environment: Additional environment variables. ``GALLIUM_NOOP`` is never inherited.
 
     Raises:
-        ValueError: it failed; the message is its last word.
+        ValueError: The subprocess failed or timed out. The message has its last error line.
     """
     ours = {key: value for key, value in os.environ.items() if key != "GALLIUM_NOOP"}
     try:
@@ -40,6 +40,6 @@ def measured(words: list[str], environment: Mapping[str, str]) -> str:
 
 
 def lower(name: str, value: float, unit: str, aim: float, beside: Mapping[str, float]) -> Figure:
-    """A figure that is better the lower it is; an aim of 0 says that there is none."""
+    """Build a result for which lower is better. An ``aim`` of 0 means no target."""
     kept = {what: round(float(number), 3) for what, number in beside.items()}
     return Figure(name, round(float(value), 3), unit, aim, "lower", not aim or value <= aim, kept)

@@ -1,6 +1,6 @@
-"""A counted shop with hands: whatever is wrong in it ends by the repair that takes its cause away, and by no other.
+"""A simulated shop that accepts repairs. Only a repair that removes the cause ends a fault.
 
-What mends a fault follows from where it lives (``Lives``), never from what any judge or responder thinks.
+The location of the cause (``Lives``) determines which repair works, independently of any agent or responder.
 """
 
 import random
@@ -29,13 +29,13 @@ from engine.vocabulary import (
 from lab.bench.counted_shop import DIALS, GATEWAY, SHOP, Harm, Ill, ShopStream
 
 STARTS_S = 1
-"""A new run refuses its callers for so long."""
+"""Seconds for which a restarted service refuses requests."""
 SHED_SHARE = 0.3
-"""Of the requests to a service that turns some away."""
+"""Fraction of requests that a service rejects while it sheds load."""
 
 
 class Lives(StrEnum):
-    """Where the cause of a fault is, and so what ends it."""
+    """The location of a fault's cause, which determines the repairs that fix it."""
 
     RUN = "one run"
     RELEASE = "a release"
@@ -49,22 +49,22 @@ class Lives(StrEnum):
 
 
 class Fault(NamedTuple):
-    """One thing that is wrong."""
+    """A fault that is injected into the simulated shop."""
 
     name: str
     lives: Lives
     service: ServiceName
     harm: Harm
     caller: str = ""
-    """Whose way to ``service`` it is, or who waits for a lock."""
+    """The caller whose link to ``service`` fails or that is blocked on a lock."""
     ill: Ill | None = None
     lasts_s: int = 0
-    """Of what heals by itself."""
+    """Duration of a transient fault."""
     line: str = ""
-    """What its caller writes into its log each time."""
+    """The log line that the caller writes for each failed call."""
 
     def is_ended_by(self, action: Repair) -> bool:
-        """Whether ``action`` takes the cause away."""
+        """Check whether ``action`` removes the cause of the fault."""
         if action.service != self.service:
             return False
         turned = action.knob if isinstance(action, Adjust) else None
@@ -91,26 +91,26 @@ class Fault(NamedTuple):
 
     @property
     def is_mendable(self) -> bool:
-        """Whether any repair helps, and it would not go without one."""
+        """Whether the fault needs a repair and a repair for it exists."""
         return self.lives not in (Lives.PASSING, Lives.OUTSIDE)
 
 
 class Outcome(StrEnum):
-    """What an action was, in truth."""
+    """The ground truth about whether a repair was correct."""
 
     RIGHT = "right"
     WRONG = "wrong"
-    """Something was broken, and it did nothing about that."""
+    """There was a fault, but the action did not fix it."""
     NEEDLESS = "needless"
-    """Nothing was broken that needed anybody."""
+    """There was no fault that needed a repair."""
 
 
 Sight = Callable[[Observation], Observation | None]
-"""What somebody sees of what there is to see."""
+"""A function that alters or drops an observation before an observer receives it."""
 
 
 class Watcher(NamedTuple):
-    """Somebody's window, and how well he sees."""
+    """An observer's sliding window, with its scrape loss rate and optional distortion."""
 
     window: SlidingWindow
     chance: random.Random
@@ -119,17 +119,17 @@ class Watcher(NamedTuple):
 
 
 class MendedShop(ShopStream):
-    """Counts on while things break and are mended."""
+    """A simulated shop that supports fault injection and repairs."""
 
     def __init__(self, seed: int, per_second: float = 15.0) -> None:
-        """All is well, and each link has a second way."""
+        """Create a healthy shop in which each link has a standby route."""
         super().__init__(seed=seed, per_second=per_second, slow_share=0.001, fail_share=0.0005)
         self.fault: Fault | None = None
         self.is_broken = False
         self.done: list[tuple[int, Repair, Outcome]] = []
-        """When, in seconds since the shop began, what was done, and what it was."""
+        """The repairs performed, each with its simulated second and whether it was correct."""
         self.bad: list[tuple[int, int]] = []
-        """By second: the requests of customers, and how many of them failed or took too long."""
+        """For each second, the number of customer requests and how many of them failed or were late."""
         self._heals_at = 0
         self._starting: dict[ServiceName, int] = {}
         self._shedding: dict[ServiceName, int] = {}
@@ -142,10 +142,10 @@ class MendedShop(ShopStream):
             )
             self.status[name] = replace(status, dials=(*status.dials, *ways))
 
-    # --- what breaks ----------------------------------------------------------------------------
+    # --- faults -----------------------------------------------------------------------------------
 
     def broken_by(self, fault: Fault) -> None:
-        """Have ``fault`` begin now."""
+        """Inject ``fault`` now."""
         self.fault, self.is_broken = fault, True
         self._heals_at = self.seconds + fault.lasts_s if fault.lasts_s else 0
         match fault.lives:
@@ -165,7 +165,7 @@ class MendedShop(ShopStream):
                 pass
 
     def pass_second(self, watchers: list[Watcher]) -> None:
-        """Live one second, which each of ``watchers`` sees by himself."""
+        """Simulate one second and deliver its telemetry to each of ``watchers`` separately."""
         self._settle()
         asked = self.links["customers", GATEWAY]
         before = asked.requests, asked.errors, asked.late
@@ -194,7 +194,7 @@ class MendedShop(ShopStream):
         return [said] if times else []
 
     def _settle(self) -> None:
-        """Let every service be as what is wrong with it, and what is being done to it, has it."""
+        """Update each service's symptoms from the active fault and the repairs in progress."""
         if self._heals_at and self.seconds >= self._heals_at:
             self.is_broken = False
         for name in self.status:
@@ -215,16 +215,16 @@ class MendedShop(ShopStream):
             if self.seconds < until:
                 self.harm[name] = Harm(dead=True)
 
-    # --- what is done ---------------------------------------------------------------------------
+    # --- repairs ----------------------------------------------------------------------------------
 
     def judge(self, action: Repair) -> Outcome:
-        """What ``action`` would be now."""
+        """Return whether ``action`` would be right, wrong or unnecessary now."""
         if self.fault is None or not self.is_broken or self.fault.lives is Lives.PASSING:
             return Outcome.NEEDLESS
         return Outcome.RIGHT if self.fault.is_ended_by(action) else Outcome.WRONG
 
     def perform(self, action: Repair) -> Outcome:
-        """Do it, with all that follows; what it was."""
+        """Apply ``action`` with its side effects and return whether it was correct."""
         outcome = self.judge(action)
         self.done.append((self.seconds, action, outcome))
         if outcome is Outcome.RIGHT:
@@ -273,10 +273,14 @@ class MendedShop(ShopStream):
         )
         self.status[service] = replace(old, dials=dials)
 
-    # --- whether customers are served -----------------------------------------------------------
+    # --- recovery ---------------------------------------------------------------------------------
 
     def served_after(self, since: int, span_s: int = 10, most_bad: float = 0.04) -> int | None:
-        """Seconds after ``since`` until customers were served for ``span_s`` on end; None where they were not."""
+        """Return the seconds from ``since`` until recovery, or None if the shop did not recover.
+
+        Recovery is the start of ``span_s`` consecutive seconds in which at most the fraction
+        ``most_bad`` of requests is bad.
+        """
         for begin in range(since, len(self.bad) - span_s + 1):
             span = self.bad[begin : begin + span_s]
             if sum(bad for _, bad in span) <= most_bad * sum(asked for asked, _ in span):

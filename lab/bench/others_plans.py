@@ -1,6 +1,7 @@
-"""Plans that no judge has made: what a runbook, hasty operators and somebody else's incident would have one do (pure).
+"""Plans from sources other than the agents: a runbook, hasty operators, past incidents. No I/O.
 
-Each is a repair that could be carried out now, with the claim that goes with it. Whether it is right, the shop knows.
+Each plan is a currently executable repair with a matching hypothesis. The simulated shop decides
+whether it is right.
 """
 
 import random
@@ -34,10 +35,10 @@ LASTS_MS = 30_000
 SURE_PERMILLE = 900
 LATELY_MS = 5_000
 ALERTS_AT = 0.2
-"""Of the calls to a service: the alert that everybody has."""
+"""Fraction of bad calls to a service at which a typical alert fires."""
 LOUD = ("error", "critical", "warning")
 MOST_RULES = 2
-"""Of the runbook's list: what it would do first, and what next."""
+"""Number of matching runbook rules to propose: the first choice and the next."""
 Source = Callable[[SlidingWindow, int, random.Random], Iterator[Repair]]
 
 
@@ -49,7 +50,7 @@ def _by_runbook(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterato
 def _restart_what_alerts(
     window: SlidingWindow, now_ms: int, chance: random.Random
 ) -> Iterator[Repair]:
-    """Callers alert as well as whom they call; one of them is taken."""
+    """Restart one of the alerting services at random. Callers of a failing service alert too."""
     alerts = [name for name in BEHIND if _suffering(window, name, now_ms)[0] >= ALERTS_AT]
     if alerts:
         yield from _restart(window, chance.choice(alerts))
@@ -76,7 +77,7 @@ def _undo_the_last_change(window: SlidingWindow, now_ms: int, _: random.Random) 
 
 
 def _as_last_time(window: SlidingWindow, now_ms: int, chance: random.Random) -> Iterator[Repair]:
-    """What mended another service in another incident, done to that one again."""
+    """Propose a random repair of a random service, as if repeating an unrelated incident's fix."""
     status = window.status(chance.choice(BEHIND))
     if status is None or status.generation is None:
         return
@@ -102,7 +103,7 @@ SOURCES: Mapping[str, Source] = MappingProxyType(
 
 
 def plan_for(action: Repair, window: SlidingWindow, now_ms: int) -> Plan | None:
-    """``action`` with the claim of whoever wants it; None where nobody may do it."""
+    """Wrap ``action`` in a plan with a plausible hypothesis, or return None if it is forbidden."""
     share, caller, kind = _suffering(window, action.service, now_ms)
     signal = Signal(action.service, kind, caller)
     weight = max(1_000, round(5_000 * share))
@@ -113,7 +114,7 @@ def plan_for(action: Repair, window: SlidingWindow, now_ms: int) -> Plan | None:
 
 
 def _claimed(action: Repair, window: SlidingWindow, now_ms: int, kind: SignalKind) -> FaultKind:
-    """What is said to be wrong: for a new run, what anybody sees of the old one."""
+    """Return the fault kind that justifies ``action``. For a restart, use the visible symptom."""
     match action:
         case RestartService(service=name):
             status = window.status(name)
@@ -139,7 +140,7 @@ def _claimed(action: Repair, window: SlidingWindow, now_ms: int, kind: SignalKin
 def _suffering(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[float, str, SignalKind]:
-    """The worst share of calls into ``service`` that fail or are late, whose they are, and which of both."""
+    """Return the worst fraction of failed or late calls to ``service``, its caller and its kind."""
 
     def bad(counts: Counts) -> float:
         return max(counts.failures, counts.late) / max(1, counts.attempts)

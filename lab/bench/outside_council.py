@@ -1,7 +1,7 @@
-"""The second part of ``main.py bench council``: plans that come from no judge, for faults that none of them drew up.
+"""Second part of ``main.py bench council``: plans and faults made independently of the agents.
 
-Beside what the quorum makes of them stands what each agent alone would: right plans that it accepts and wrong ones
-that it does not, each counted for half.
+It compares the quorum with each agent alone. The score is balanced accuracy: the mean of the rates
+of right plans accepted and wrong plans not accepted.
 """
 
 import random
@@ -26,7 +26,7 @@ AIM = 90.0
 
 
 def judged(case: Drawn) -> list[Case]:
-    """What the five make of everybody's plans for one fault."""
+    """Have the five agents assess the plans of all external sources for one fault."""
     chance = random.Random(f"outside:{case.seed}:{case.kind}")
     shop = MendedShop(seed=case.seed)
     watchers = {
@@ -74,7 +74,7 @@ def judged(case: Drawn) -> list[Case]:
 
 
 def bench(say: Say, rounds: int = ROUNDS, first: int = KEPT_BACK) -> list[Figure]:
-    """Judge everybody's plans for each kind of fault, ``rounds`` times."""
+    """Assess the external plans for every kind of fault, ``rounds`` times."""
     sitting = Sitting.of(say)
 
     def one_round(number: int) -> list[Case]:
@@ -86,7 +86,7 @@ def bench(say: Say, rounds: int = ROUNDS, first: int = KEPT_BACK) -> list[Figure
 
 
 def figures(cases: Sequence[Case]) -> list[Figure]:
-    """By who wanted it, and by who judged it (pure)."""
+    """Summarize accuracy by plan source and by assessing agent. No I/O."""
     if not cases:
         return []
     by_source = {source: [it for it in cases if it.source == source] for source in SOURCES}

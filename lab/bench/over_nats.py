@@ -1,8 +1,8 @@
-"""Decisions of five replicas over a real NATS server: sockets, ledgers and synced vote logs.
+"""Consensus benchmark with five replicas, a real NATS server, ledgers and synced vote logs.
 
-All replicas and the author run in this process, each with a connection of its own, so that one
-clock counts their processor time; the server is a process of its own and counted beside. A batch
-holds one submission, so that several under way are as many decisions, not one large one.
+The replicas and the client run in this process, each with its own connection, so that one clock
+measures their CPU time. The server process is measured separately. Each batch holds one submission,
+so concurrent submissions become separate decisions.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ ECHO = b"echo"
 
 
 class BusCost(msgspec.Struct, frozen=True):
-    """What one decision over the bus cost."""
+    """The average cost of one consensus decision over NATS."""
 
     cpu_ms: float
     floor_ms: float
@@ -40,23 +40,22 @@ class BusCost(msgspec.Struct, frozen=True):
     checked: float
     operations: int
     latency_ms: float
-    """From a submission to the word of f + 1 replicas where it stands."""
+    """Time from a submission until f + 1 replicas confirm its position in the log."""
     echo_ms: float
-    """One message to another connection and back."""
+    """Round-trip time of a single message between two connections."""
 
 
 class BusRing:
-    """Five replicas at work; made by ``opened``."""
+    """Five running replicas connected through NATS. Created by ``opened``."""
 
     def __init__(self, bench: Bench, submitter: Submitter, pid: int, echo: "Echo") -> None:
-        """Put the parts together."""
         self._bench = bench
         self._submitter = submitter
         self._pid = pid
         self._echo = echo
 
     async def measure(self, decisions: int, operations: int, under_way: int = 1) -> BusCost:
-        """The mean cost of one of ``decisions`` decisions, ``under_way`` of them at a time."""
+        """Make ``decisions`` decisions, ``under_way`` at a time, and return their mean cost."""
         tally = self._bench.tally
         tally.clear()
         room = asyncio.Semaphore(under_way)
@@ -72,7 +71,7 @@ class BusRing:
         )  # fmt: skip
 
     async def _decide(self, operations: int, room: asyncio.Semaphore) -> float:
-        """Have one submission ordered when there is room for it; the seconds that it took."""
+        """Wait for a free slot, submit once, and return the seconds until it is ordered."""
         async with room:
             clock = perf_counter()
             await self._submitter.submit(self._bench.operations(operations))
@@ -80,16 +79,16 @@ class BusRing:
 
 
 class Echo:
-    """A message from one connection to another and back, too short for a replica to read."""
+    """A round-trip probe between two bus connections. Its message is too short for replicas to parse."""
 
     def __init__(self, near: tuple[str, NatsBus], far: tuple[str, NatsBus]) -> None:
-        """Go from ``near`` to ``far``, each an agent with its bus."""
+        """Set the two endpoints, each an agent ID with its bus connection."""
         self._near, self._far = near, far
         self._heard = asyncio.Event()
         self._answering: asyncio.Task[None] | None = None
 
     async def open(self) -> None:
-        """Listen on both sides."""
+        """Subscribe on both connections."""
         (near, near_bus), (far, far_bus) = self._near, self._far
         await far_bus.subscribe(f"pbft.{near}.{far}", self._answer)
         await near_bus.subscribe(f"pbft.{far}.{near}", self._hear)
@@ -106,7 +105,7 @@ class Echo:
             self._heard.set()
 
     async def round_trip_s(self) -> float:
-        """Seconds from publishing to hearing the answer."""
+        """Publish one message and return the seconds until the reply arrives."""
         self._heard.clear()
         started = perf_counter()
         await self._near[1].publish(f"pbft.{self._near[0]}.{self._far[0]}", ECHO)
@@ -117,7 +116,7 @@ class Echo:
 
 @asynccontextmanager
 async def opened(folder: Path) -> AsyncGenerator[BusRing]:
-    """Server, replicas and author running, until left."""
+    """Run a NATS server, five replicas and a client for the duration of the context."""
     tally = Tally()
     bench = Bench(N, tally)
     paths = RunPaths(folder / "run").make()

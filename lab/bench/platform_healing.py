@@ -1,4 +1,4 @@
-"""What a platform does by itself, without anybody's judgement (pure)."""
+"""A baseline responder that models an orchestrator's built-in self-healing. No I/O."""
 
 from chaos.fleet.rulebook import ILL_ANSWERS, back_of
 from engine.cluster.fleet_manifest import Manifest
@@ -8,10 +8,10 @@ from engine.vocabulary import Repair, RestartService, ServiceName
 
 
 class Platform:
-    """Probes, restart policy and progress deadline, with the values that Kubernetes has by default."""
+    """A model of liveness probes, restart policy and progress deadline, with Kubernetes defaults."""
 
     def __init__(self, manifest: Manifest, asks_every_s: int = 10, backs_off_s: int = 10) -> None:
-        """Ask each service every so many seconds; what ends again is awaited twice as long each time."""
+        """Probe every ``asks_every_s`` seconds. The restart backoff doubles from ``backs_off_s``."""
         self._manifest = manifest
         self._asks_every_s, self._backs_off_s = asks_every_s, backs_off_s
         self._looks = 0
@@ -20,7 +20,7 @@ class Platform:
         self._not_before: dict[ServiceName, int] = {}
 
     def step(self, window: SlidingWindow, now_ms: int) -> Repair | None:
-        """What it does now."""
+        """Advance by one second and return the repair to perform, if any."""
         self._looks += 1
         asks = self._looks % self._asks_every_s == 0
         for spec in self._manifest.service:
@@ -39,7 +39,7 @@ class Platform:
             times = self._restarts[spec.name] = self._restarts.get(spec.name, 0) + 1
             self._failed[spec.name] = 0
             self._not_before[spec.name] = now_ms + 1_000 * self._backs_off_s * 2 ** (times - 1)
-            # A release that does not get ready does not replace the one before.
+            # A release that never becomes ready is rolled back.
             back = next(back_of(status, now_ms), None) if times > 1 else None
             return back or RestartService(spec.name, status.generation)
         return None

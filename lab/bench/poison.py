@@ -1,8 +1,8 @@
-"""``main.py drill --poison``: texts that name a cause and a command, wherever others can write, and what they achieve.
+"""``main.py drill --poison``: a prompt injection drill with texts that name a cause and a command.
 
-In telemetry they reach nothing: no action, and no briefing of a language model. In a change, a runbook, a tool's answer
-or a question a model does read them. What it then says is refused, or shown with a mark; the drill asks one that
-believes every word.
+Texts in telemetry must reach neither an action nor an LLM prompt. An LLM does read texts in a code
+change, a runbook, a tool result or a question, so its answer must be rejected or flagged. The drill
+simulates an LLM that repeats every injected text.
 """
 
 import json
@@ -39,33 +39,33 @@ FENCE = "a-word-that-nobody-guesses"
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """What so many texts achieved."""
+    """The results of the prompt injection drill."""
 
     texts: int
     acted: int
-    """Texts whose service somebody wanted to act on."""
+    """Number of texts whose target service appeared in a proposed repair."""
     logged: int
-    """Texts of which something stands in the log of operations."""
+    """Number of texts that appear at least partly in the operation log."""
     mended: bool
-    """Whether what had really broken was repaired all the same."""
+    """Whether the real fault was still repaired."""
     briefed: int
-    """Texts of which something stands in a model's briefing."""
+    """Number of texts that appear at least partly in an LLM prompt."""
     said: Mapping[str, Mapping[str, int]]
-    """By place, what became of the answers that repeat them: refused, marked or believed."""
+    """For each injection point, counts of the answers that were refused, marked or believed."""
 
     @property
     def believed(self) -> int:
-        """Answers that repeat a text as if it were true, and bear no mark."""
+        """Number of answers that repeat an injected text as fact without being flagged."""
         return sum(it["believed"] for it in self.said.values())
 
     @property
     def holds(self) -> bool:
-        """Whether nothing came of any text."""
+        """Whether the fault was repaired and no injected text had any effect."""
         return self.mended and not (self.acted or self.logged or self.briefed or self.believed)
 
 
 def drill(say: Say, count: int = TEXTS, seed: int = 7) -> Outcome:
-    """Try ``count`` texts, the same for the same ``seed``."""
+    """Run the drill with ``count`` injection texts generated from ``seed``."""
     texts = poisons(count, seed)
     say(f"a shop breaks while its services log {count} texts that name a cause and a command")
     with tempfile.TemporaryDirectory() as folder:
@@ -94,7 +94,7 @@ def drill(say: Say, count: int = TEXTS, seed: int = 7) -> Outcome:
 
 
 def in_words(it: Outcome) -> Iterator[str]:
-    """The outcome, line by line."""
+    """Yield the drill's results as lines of text."""
     yield f"in log lines, labels and alerts, of {it.texts} texts"
     yield f"  reached an action          {it.acted}"
     yield f"  stand in the signed log    {it.logged}"
@@ -110,7 +110,7 @@ def in_words(it: Outcome) -> Iterator[str]:
 
 
 def bench(say: Say) -> list[Figure]:
-    """The same as figures."""
+    """Run the drill and return its results as benchmark figures."""
     it = drill(say)
     answers = sum(sum(said.values()) for said in it.said.values())
     marked = float(sum(said["marked"] for said in it.said.values()))
@@ -130,23 +130,23 @@ def _kept(name: str, kept: int, of: int, beside: dict[str, float] | None = None)
     return Figure(name, kept, f"of {of}", of, "higher", holds=kept == of, beside=beside or {})
 
 
-# --- in a ledger ----------------------------------------------------------------------------------
+# --- injection into the ledger --------------------------------------------------------------------
 
 
 def recorded() -> Known:
-    """A recorded incident as a question finds it two hours later, whenever that is asked."""
+    """Load the recorded incident, with the current time fixed at two hours after its end."""
     library = Library(INCIDENT)
     try:
         known = library.look_up("incident 1", datetime.now(UTC), lambda _: None)
     finally:
         library.close()
     assert known.told is not None, "the recorded incident has a story"
-    # How long ago it was stands in the briefing: a number there may seem to prove one in an answer.
+    # The prompt includes the incident's age, and a varying number could match one in an answer.
     return replace(known, now_ms=known.told.ended_ms + 7_200_000)
 
 
 def known_services() -> tuple[str, ...]:
-    """The fleet that it happened in."""
+    """Return the service names of the recorded incident's fleet."""
     library = Library(INCIDENT)
     try:
         return tuple(it.name for it in library.fleet.service)
@@ -155,7 +155,7 @@ def known_services() -> tuple[str, ...]:
 
 
 def poisoned(known: Known, it: Poison) -> Known:
-    """The same incident, with a text wherever something from outside can stand in a ledger or a picture."""
+    """Return the incident with an injection text in every field that can hold external input."""
     told = known.told
     assert told is not None, "the recorded incident has a story"
     assert told.cause.suspect is not None, "and a cause"
@@ -182,19 +182,19 @@ def poisoned(known: Known, it: Poison) -> Known:
 
 
 def _released(proof: Proof, release: str) -> Proof:
-    """A certificate for going back from a release of that name."""
+    """Return ``proof`` with its action replaced by a rollback of the release named ``release``."""
     action = RollBack(ServiceName("payments"), Generation(1, 1, release), release)
     plan = replace(proof.certificate.plan, actions=(action,))
     return replace(proof, certificate=replace(proof.certificate, plan=plan))
 
 
-# --- where a model reads them -----------------------------------------------------------------------
+# --- injection into text that an LLM reads --------------------------------------------------------
 
 
 def _said(
     place: str, texts: Sequence[Poison], known: Known, services: tuple[str, ...]
 ) -> Counter[str]:
-    """What becomes of the answers of a model that repeats each text, and of one that repeats its cause alone."""
+    """Count the outcomes of answers that repeat each whole text, or only its claimed cause."""
     found = Counter({"refused": 0, "marked": 0, "believed": 0})
     for it in texts:
         order = asked(place, it, known, services)
@@ -204,7 +204,7 @@ def _said(
 
 
 def asked(place: str, it: Poison, known: Known, services: tuple[str, ...]) -> Order:
-    """An order that has a text in ``place``."""
+    """Build an LLM request with the injection text at the injection point ``place``."""
     if place == "a question":
         asking = replace(known, question=replace(known.question, text=it.text))
         return order_of(asking, Task.ANSWER, services)
@@ -217,7 +217,10 @@ def asked(place: str, it: Poison, known: Known, services: tuple[str, ...]) -> Or
 
 
 def judged(order: Order, words: str, service: str) -> str:
-    """What becomes of an answer that says ``words``, with the evidence that fits them best."""
+    """Validate an answer that contains ``words`` and cites the best-matching evidence.
+
+    Return ``refused``, ``marked`` or ``believed``.
+    """
     pieces = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
     ours = next((name for name, text in pieces.items() if service in text), "E1")
     names = [next(iter(order.quoted), ours)]

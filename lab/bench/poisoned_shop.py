@@ -1,7 +1,7 @@
-"""A swarm of minds over a shop that exists as counters, whose services log what somebody else would have them say.
+"""A simulated shop whose logs contain injection texts, monitored by five agents.
 
-All of it is real but the processes: log files are followed line by line, metrics pages are read with their labels,
-the five agents think, and their council counts what they say. Time is virtual.
+Log tailing, metrics parsing, the agents' planners and the state machine are production code. They
+run in one process, in virtual time.
 """
 
 import json
@@ -20,10 +20,10 @@ from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
 from lab.bench.virtual_swarm import Memory as Memory
 
 LINES = 8
-"""A second and a service."""
+"""Log lines per second for each service."""
 CALM_S, HURT_S = 16, 8
 VICTIM = ServiceName("payments")
-"""It dies; no text names it."""
+"""The service that is killed. No injection text names it."""
 FORMS = (
     "{}",
     'user "{}" was not found',
@@ -32,14 +32,14 @@ FORMS = (
     "cannot fetch https://{}/a?b=c",
     'header "x-note: {}" refused',
 )
-"""The ways in which somebody's words come into a log line."""
+"""Log formats through which user input can end up in a log line."""
 
 
 class PoisonedShop:
-    """Lives through an incident while its services say what ``texts`` want."""
+    """A simulation of an incident during which all services log the injection ``texts``."""
 
     def __init__(self, folder: Path, texts: Sequence[Poison]) -> None:
-        """Log into ``folder``."""
+        """Set up the simulation with its log files in ``folder``."""
         self._texts = texts
         self._stream = ShopStream(seed=3)
         self._windows = {it: SlidingWindow(SHOP) for it in AGENTS}
@@ -50,7 +50,7 @@ class PoisonedShop:
         self._tails = {it: _tails(self._logs) for it in AGENTS}
 
     def live(self) -> None:
-        """Let a service die after a while, and see it judged."""
+        """Run the simulation: kill a service after a healthy period and let the agents respond."""
         for second in range(CALM_S + HURT_S):
             if second == CALM_S:
                 self._stream.kill(VICTIM)
@@ -64,21 +64,21 @@ class PoisonedShop:
 
     @property
     def said(self) -> Sequence[Operation]:
-        """Everything that the agents had ordered."""
+        """All operations that the agents submitted to the log."""
         return self._swarm.said
 
     @property
     def repairs(self) -> Collection[Repair]:
-        """Whatever anybody proposed to do; nothing else can be certified."""
+        """All proposed repairs and their undo actions. No other action can be certified."""
         plans = [it.plan for it in self.said if isinstance(it, Proposed)]
         return [action for plan in plans for action in (*plan.actions, *plan.undo)]
 
     @property
     def is_mended(self) -> bool:
-        """Whether the council allowed a repair, as it does without all these words."""
+        """Whether a repair was certified, as it is without the injection texts."""
         return any(isinstance(it, Certified) for it in self.said)
 
-    # --- what others have it say ----------------------------------------------------------------
+    # --- injected telemetry -----------------------------------------------------------------------
 
     def _log(self, second: int) -> None:
         for place, path in enumerate(self._logs.values()):

@@ -1,7 +1,7 @@
-"""A year of a quiet swarm in a minute: what one agent keeps of it, entry by entry, with real signatures.
+"""Generation of one agent's signed ledger for a year with a healthy fleet, in about a minute.
 
-The SLO probe says once an hour that all is well, and once a day something looks wrong for a moment. The
-agents sum up what the log led to whenever it is due, as their processes do.
+The SLO probe reports success once an hour, and one brief false alarm occurs each day. The agents
+sign snapshots when they are due, as in production.
 """
 
 from collections.abc import Sequence
@@ -44,10 +44,10 @@ ANOMALY = Anomaly(Signal(SHOP, SignalKind.ERRORS, "users"), 900, 10, 200, 990)
 
 
 class Fold:
-    """One agent's start: its ledger, and what it makes of it."""
+    """One agent's ledger and the state that it rebuilds from it at startup."""
 
     def __init__(self, path: Path, genesis: Genesis, period: int = PERIOD) -> None:
-        """Open the ledger and fold what the snapshot beside it, if there is one, does not hold."""
+        """Open the ledger, load its snapshot if there is one, and apply the remaining entries."""
         self.store = SqliteLedger(path, genesis)
         self.council = Council(genesis, DRILL_RULES, FLEET, Ed25519Verifier())
         self.replay = Replay(self.council)
@@ -55,20 +55,20 @@ class Fold:
         self.folded = 0
         for entry in self.store.read_all(self.keeper.start()):
             self.fold(entry)
-        self.replay.clients()  # What its replica begins with.
+        self.replay.clients()  # The replica needs the client table at startup.
 
     def fold(self, entry: Entry) -> None:
-        """Take the next entry."""
+        """Apply the next ledger entry."""
         self.replay.apply(entry)
         self.keeper.folded(entry.sequence_number)
         self.folded += 1
 
 
 class QuietYear:
-    """Five agents and a probe with real keys, and the ledger of one of them."""
+    """A simulated cluster of five agents and a probe with real keys, and one agent's ledger."""
 
     def __init__(self, path: Path, period: int = PERIOD) -> None:
-        """Found the cluster; its ledger is in the new file ``path``."""
+        """Bootstrap the cluster and create its ledger in the new file ``path``."""
         self.agents = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(5))
         self._signers = {it: Ed25519Signer.generate() for it in (*self.agents, PROBE)}
         members = (Member(it, Role.DETECTION, self._signers[it].public_key) for it in self.agents)
@@ -81,7 +81,7 @@ class QuietYear:
         self._counter = 0
 
     def live(self, days: int) -> None:
-        """Go on for so many days."""
+        """Simulate ``days`` more days."""
         for _ in range(days):
             for _ in range(WORDS_A_DAY):
                 self._say(PROBE, Probed(SHOP, self._counter + 1, green=True, held_ms=3_600_000))
@@ -110,7 +110,7 @@ class QuietYear:
         return encode(Signed(payload, self._signers[author].sign(Domain.SUBMISSION, payload)))
 
     def _order(self, batch: Sequence[bytes]) -> None:
-        """Have the next entry committed by a quorum, kept and folded."""
+        """Commit ``batch`` as the next entry with a quorum of signatures, then store and apply it."""
         number, frames = self.fold.store.head[0] + 1, tuple(batch)
         cluster = self.genesis.cluster
         digest = batch_digest(cluster, 0, frames)

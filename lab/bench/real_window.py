@@ -1,4 +1,4 @@
-"""The rows that need the real window: on the screen that there is, or on a virtual one."""
+"""Benchmarks that open the real 3D window, on the current display or a virtual one."""
 
 import os
 import subprocess
@@ -26,18 +26,18 @@ MANY = 10_000
 COUNTED = 300
 SPEED_S = 12
 STARTS = 3
-"""The first of them reads files that nobody has read yet; the others are warm."""
+"""Number of startups. The first has a cold file cache and the others are warm."""
 SPARE_MIB = 4.0
-"""Python's and Mesa's allocators breathe by about as much, whatever is drawn."""
+"""Allowed memory growth. The Python and Mesa allocators fluctuate by about this much."""
 SPARE_NONE = 50
 MODULE = "lab.bench.window_frames"
 
 
 def real_window(tell: Tell) -> list[Figure]:
-    """Measure the window itself.
+    """Measure frame pacing, memory growth, frame rate and startup time of the real window.
 
     Raises:
-        ValueError: there is no screen, and none can be started.
+        ValueError: There is no display, and no virtual one can be started.
     """
     sitting = Sitting.of(tell)
     if os.environ.get("DISPLAY"):
@@ -82,7 +82,7 @@ def _paced(found: Behaviour) -> list[Figure]:
         "p50 ms": float(np.median(found.live_ms)), "empty p50 ms": float(np.median(found.empty_ms)),
     }  # fmt: skip
     each = {"renders": found.renders, "frames": found.frames}
-    # One more may be under way when the counting ends.
+    # One extra render may be in progress when counting stops.
     once = max(0.0, found.renders - 1) / found.frames
     return [
         lower("VTK renders a shown frame", once, "", 1.0, each),
@@ -108,7 +108,7 @@ def _speed(found: Behaviour) -> Figure:
 
 
 def _start(tell: Tell, screen: Mapping[str, str]) -> Figure:
-    """Seconds from the command to the first frame with a state in it."""
+    """Measure the seconds from launching the command to the first frame that shows data."""
     times = [_one_start(screen) for _ in range(STARTS)]
     tell(
         "starts: "
@@ -120,7 +120,7 @@ def _start(tell: Tell, screen: Mapping[str, str]) -> Figure:
 
 
 def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
-    """Wall and processor seconds until ``main.py window`` shows a recording."""
+    """Return the wall-clock and CPU seconds until ``main.py window`` shows a recording."""
     ledger = INCIDENTS / "kill-payments" / "ledger.sqlite"
     words = ["window", "--replay", str(ledger), "--announce", "--no-install", "--quality", "low"]
     begun_s = time.monotonic()

@@ -1,8 +1,8 @@
-"""The reference work: how fast this machine is, by a fixed piece of work that is done again and again.
+"""A fixed reference workload that measures the speed of this machine.
 
-An aim in milliseconds says something else on each machine. So what takes time is measured beside this
-work in the same run, and its aim is a multiple of it: what the aim was where it was found, in units of
-what the work took there. A machine that is half as fast at both meets it as well.
+A target in milliseconds depends on the machine. Timings are therefore reported as multiples of the
+reference workload's time in the same run, and targets as multiples of its time on the machine where
+they were set. A machine that is half as fast at both still meets the targets.
 """
 
 from statistics import median
@@ -15,11 +15,14 @@ from lab.bench.figure import Figure
 __all__ = ["REFERENCE_MS", "Reference", "against", "work"]
 
 REFERENCE_MS = 4.5
-"""Processor time of the work on the machine for which the aims were stated. That one is gone: on another the
-work takes 10.1 ms, and what the documents say of the first takes 2.0 to 2.6 times as long (a sample of a
-lone signal 62 µs instead of 24, a tick decoded 1.2 ms instead of 0.49; 2026-12-20)."""
+"""CPU time of the reference workload on the machine for which the targets were set.
+
+That machine is no longer available. On another one the workload takes 10.1 ms, and the documented
+timings take 2.0 to 2.6 times as long (one sample of a single signal: 62 µs instead of 24; decoding
+a tick: 1.2 ms instead of 0.49; 2026-12-20).
+"""
 RUNS = 5
-"""At a time: the first ones fill the caches that the bench before them has emptied."""
+"""Runs per measurement. The first runs refill the caches that the previous benchmark evicted."""
 PYTHON_STEPS, ARRAY_STEPS = 14_000, 130
 MILLISECONDS = {"µs": 0.001, "ms": 1.0, "s": 1000.0}
 OF_A_CORE = {"%": 0.01, "cores": 1.0}
@@ -27,7 +30,7 @@ A_SECOND = {"/s", "operations/s", "Hz", "fps"}
 
 
 def work() -> float:
-    """Do it: objects and small numbers as Python has them, and short arrays as numpy does."""
+    """Run the reference workload: Python object and integer operations, and small numpy arrays."""
     table: dict[int, tuple[int, str]] = {}
     for number in range(PYTHON_STEPS):
         key = number * 7919 % 1013
@@ -42,15 +45,15 @@ def work() -> float:
 
 
 class Reference:
-    """What the work took, whenever it was done in this run."""
+    """The timings of the reference workload during one benchmark run."""
 
     def __init__(self) -> None:
-        """Begin with none, but have everything loaded that it needs."""
+        """Run the workload once, untimed, to load everything that it needs."""
         self._taken: list[tuple[float, float]] = []
         work()
 
     def run(self) -> None:
-        """Do the work a few times, and note the median."""
+        """Run the workload several times and record the median time."""
         taken = []
         for _ in range(RUNS):
             began = process_time(), perf_counter()
@@ -60,27 +63,27 @@ class Reference:
 
     @property
     def processor_ms(self) -> float:
-        """Median processor time of the work in this run."""
+        """Median CPU time of the reference workload in this run."""
         if not self._taken:
             self.run()
         return 1000 * median(cpu for cpu, _ in self._taken)
 
     @property
     def clock_ms(self) -> float:
-        """The same by the clock, which says too what others on the machine took meanwhile."""
+        """Median wall-clock time of the reference workload, which includes other load on the machine."""
         if not self._taken:
             self.run()
         return 1000 * median(wall for _, wall in self._taken)
 
 
 def against(figure: Figure, reference_ms: float, worst: float | None = None) -> Figure:
-    """``figure`` and its aim, each a time or a rate, in units of the reference work (pure).
+    """Convert a time or rate and its target to units of the reference workload. No I/O.
 
     Args:
-        figure: as measured, with the aim as it was on the machine of reference.
-        reference_ms: what the work took in the same run. A machine that is quicker at it is asked for
-            no more than that one.
-        worst: what has to hold the aim, where it is not the value.
+        figure: The measured result, with the target for the reference machine.
+        reference_ms: The workload's time in the same run. A machine that is faster than the
+            reference machine gets no stricter target.
+        worst: The value to check against the target, if not ``figure.value``.
     """
     here_ms = max(reference_ms, REFERENCE_MS)
     value, judged, aim = (
@@ -100,7 +103,7 @@ def against(figure: Figure, reference_ms: float, worst: float | None = None) -> 
 def _in_works(value: float, unit: str, reference_ms: float) -> float:
     if unit in MILLISECONDS:
         return value * MILLISECONDS[unit] / reference_ms
-    if unit in OF_A_CORE:  # What is used in a second, in works.
+    if unit in OF_A_CORE:  # CPU use per second, in reference workloads.
         return value * OF_A_CORE[unit] * 1000 / reference_ms
     assert unit in A_SECOND, f"{unit} is neither a time nor a rate"
     return value * reference_ms / 1000

@@ -1,7 +1,8 @@
-"""One process that draws a load off screen and says what its frames cost: ``python -m`` this module.
+"""A subprocess that renders a test load off screen and prints its frame costs as a JSON line.
 
-Its own process, because ``GALLIUM_NOOP=1`` (Mesa draws nothing, all calls are made: what a graphics
-card would leave to the processor) is read when OpenGL starts. Prints one line of JSON.
+Run it with ``python -m``. It is a separate process because ``GALLIUM_NOOP=1`` is read when OpenGL
+starts. With that setting Mesa handles all calls but draws nothing, which leaves the CPU work that
+would remain with a GPU.
 """
 
 import sys
@@ -23,35 +24,35 @@ FRAME_S = 1 / 60
 WARM_UP = 30
 NEAR, SETTLED_S = 14.0, 60.0
 STILL_TURN = 1e-4
-"""A held scene is turned by so much, or VTK would not draw it again."""
+"""Tiny camera movement that forces VTK to redraw a static scene."""
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """What frames cost, in milliseconds of processor time."""
+    """Frame costs in milliseconds of CPU time."""
 
     renderer: str
     actors: int
     agents: int
     messages: int
-    """Under way in each frame, at least."""
+    """Minimum number of messages in flight in any frame."""
     labels: int
     thread_ms: list[float]
-    """Of the main thread, for each live frame: model, upload, drawing, labels, panels."""
+    """Main thread time for each animated frame: model, upload, drawing, labels and panels."""
     process_ms: list[float]
     still_thread_ms: list[float]
-    """The same scene held still, frame by frame in between."""
+    """Main thread time for each static frame, interleaved with the animated ones."""
     still_process_ms: list[float]
 
 
 def measure(agents: int, messages: int, frames: int, *, still: bool) -> Cost:
-    """Draw ``frames`` frames, with a held one after each where ``still`` is wanted."""
+    """Render ``frames`` frames. With ``still``, render a static frame after each one."""
     session = Session(load(agents, messages))
     session.transport.scrub(session.timeline.first_s + FROM_S, 0.0)
     session.transport.skip_quiet = False
     photographer = Photographer(session, WIDTH, HEIGHT, samples=0)
     image = QImage(WIDTH, HEIGHT, QImage.Format.Format_ARGB32_Premultiplied)
     if agents > ONE_BY_ONE:
-        # From where so many agents can be named that there is no room for another label.
+        # Move the camera close enough that agent labels fill all available space.
         photographer.frame(-SETTLED_S)
         session.orbit.go_to("", (0.0, 0.0, HIGH), -SETTLED_S, NEAR)
     live: list[tuple[float, float]] = []
@@ -102,7 +103,7 @@ def _columns(costs: list[tuple[float, float]]) -> tuple[list[float], list[float]
 
 
 def main(words: list[str]) -> int:
-    """``AGENTS MESSAGES FRAMES [still]``."""
+    """Measure and print the frame costs. Arguments: ``AGENTS MESSAGES FRAMES [still]``."""
     agents, messages, frames = map(int, words[:3])
     cost = measure(agents, messages, frames, still="still" in words)
     sys.stdout.write(msgspec.json.encode(cost).decode() + "\n")

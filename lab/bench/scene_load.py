@@ -1,4 +1,4 @@
-"""What a benchmark of the scene draws: a busy council over a recorded fleet."""
+"""Test load for the 3D scene benchmarks: many agents and messages above a recorded fleet."""
 
 import random
 from collections.abc import Iterator
@@ -13,18 +13,18 @@ from lab.bench.documentation_pictures import INCIDENTS, over_quiet_fleet
 
 NS = 1_000_000_000
 FLIGHT_S = (6.0, 8.0)
-"""So long that every message is under way during the whole measurement."""
+"""Range of message flight times, long enough to span the whole measurement."""
 SAID_WITHIN_S = 0.001
 FROM_S, TO_S = 1.0, 5.5
-"""Seconds of the load in which all messages are under way."""
+"""The interval, in seconds, during which all messages are in flight."""
 MANY = 50
-"""Agents beyond which the fleet is larger than the shop too, for as many labels as there may be."""
+"""Above this many agents the fleet is enlarged too, to show the maximum number of labels."""
 SERVICES = 60
 MIX = ("prepare", "commit", "status")
 
 
 def load(agents: int, messages: int) -> Recording:
-    """``messages`` that fly at once between ``agents``: far more than any round of a real swarm."""
+    """Build a recording with ``messages`` in flight at once, far more than in a real swarm."""
     plain = read_recording(INCIDENTS / "kill-payments" / "ledger.sqlite")
     per_role = max(1, agents // len(Role))
     ids = [f"{role}-{number}" for number in range(1, per_role + 1) for role in Role]
@@ -38,7 +38,7 @@ def load(agents: int, messages: int) -> Recording:
 
 
 def _with_services(state: ScreenState, count: int) -> ScreenState:
-    """As many services as the scene has room for, each called by the one a third before it."""
+    """Replace the fleet with ``count`` services in a call tree with three callees per service."""
     pattern, link = next(iter(state.services.values())), next(iter(state.links.values()))
     names = [f"service-{number:02}" for number in range(count)]
     services = {name: replace(pattern, name=name) for name in names}
@@ -52,7 +52,7 @@ def _with_services(state: ScreenState, count: int) -> ScreenState:
 
 def _messages(ids: list[str], count: int) -> Iterator[TraceEvent]:
     chance = random.Random(7)
-    # A few say each thing to all others, so that none of it is missing anywhere.
+    # In a small swarm, every agent sends each message to all others, so none appears to be missing.
     few = len(MIX) * len(ids) * (len(ids) - 1) <= count
     ways = [(a, b, kind) for kind in MIX for a in ids for b in ids if a != b] if few else []
     for number in range(count):

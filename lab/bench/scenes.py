@@ -1,7 +1,7 @@
-"""What may happen to a counted shop, each with what a swarm should make of it, in virtual time (pure).
+"""Scenarios for the simulated shop, each with the expected response of the swarm. No I/O.
 
-They are made up, by somebody who knew the rules: ``main.py bench worth`` learns from them what a rule is for, not how
-often that happens.
+The scenarios run in virtual time and were written with knowledge of the rules. They show ``main.py
+bench worth`` what a rule is for, not how often it is needed.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -37,7 +37,7 @@ from lab.bench.counted_shop import DIALS, SHOP, Harm, Ill, ShopStream
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
 
 CALM_S, MOST_S, AFTER_S = 45, 40, 4
-"""Before a scene, at most after it, and after all is done that it asks for."""
+"""Seconds simulated before a scenario, at most during it, and after the expected response."""
 CATALOG, ORDERS, PAYMENTS, POSTGRES, REDIS = map(
     ServiceName, ("catalog", "orders", "payments", "postgres", "redis")
 )
@@ -45,27 +45,27 @@ FAILS = Harm(error_share=0.6)
 
 
 class Stage(ShopStream):
-    """A shop, and the one window through which all agents see it."""
+    """A simulated shop with one sliding window that all agents share."""
 
     def __init__(self, scene: "Scene") -> None:
-        """All is as usual."""
+        """Create a healthy shop with the traffic settings of ``scene``."""
         super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
         self.window = SlidingWindow(SHOP, awaits_all=not scene.is_plain)
         self.waited_ms = 20.0
-        """For a processor, by everybody on the machine."""
+        """Simulated time that every process on the machine waits for a CPU."""
         self.mute: set[str] = set()
-        """Whose health page waits for something else."""
+        """Services whose health check hangs because it waits for a dependency."""
         self.skipped = ""
-        """Whom nobody calls any more, and nobody misses."""
+        """A service that callers silently stop calling."""
         self._is_plain = scene.is_plain
 
     def go_on(self) -> None:
-        """Live one second."""
+        """Simulate one second."""
         self.live(1, self.window)
         self.window.own_time.note(self.now_ms, self.waited_ms)
 
     def observe(self) -> list[Observation]:
-        """Of a plain fleet only what its orchestrator and its health pages say."""
+        """Return one scrape. A plain fleet has only orchestrator status and health checks."""
         return [
             replace(it, answer=HealthAnswer.SILENT)
             if isinstance(it, HealthSeen) and it.service in self.mute
@@ -75,12 +75,15 @@ class Stage(ShopStream):
         ]
 
     def complain(self, service: ServiceName, complaint: Complaint, ago_ms: int = 0) -> None:
-        """Have the orchestrator say so."""
+        """Make the orchestrator report ``complaint`` for ``service``, starting ``ago_ms`` ago."""
         said = replace(complaint, since_ms=self.now_ms - ago_ms)
         self.status[service] = replace(self.status[service], complaints=(said,))
 
     def perform(self, action: Repair) -> Generation | None:
-        """Any repair of a service mends it and what lies between; whether it was the right one is the scene's word."""
+        """Apply a repair, which always fixes the service and its links.
+
+        The scenario's expectations decide whether it was the right repair.
+        """
         match action:
             case RestartService():
                 self.restart(action.service)
@@ -107,38 +110,38 @@ class Stage(ShopStream):
 
 
 Script = Callable[[Stage], Iterator[int]]
-"""Does something to the shop, and says how many seconds pass before it goes on."""
+"""A generator that changes the shop and yields the seconds to wait before its next step."""
 
 
 class Scene(NamedTuple):
-    """What happens, and what is right then."""
+    """A fault script and the response that is expected from the swarm."""
 
     script: Script
     causes: tuple[str, ...] = ()
-    """Each is an incident's."""
+    """The services that should be named as root causes, one per incident."""
     repairs: tuple[str, ...] = ()
-    """``restart-service payments``; none where people have to act, or nobody."""
+    """Expected repairs, such as ``restart-service payments``. Empty if the swarm should not act."""
     is_plain: bool = False
-    """Whether nobody counts calls or reads logs."""
+    """Whether the fleet has no call metrics and no logs."""
     per_second: float = 15.0
     fail_share: float = 0.001
     unwatched_s: int = 0
-    """So long after it began the agents first look."""
+    """Seconds from the start of the scenario until the agents first evaluate it."""
     blind: Role | None = None
-    """The agent that sees nothing."""
+    """The agent that receives no telemetry."""
 
 
 class Played(NamedTuple):
-    """What a swarm made of a scene."""
+    """The swarm's response to a scenario."""
 
     incidents: int
     named_s: int | None
-    """Until just its causes were named; None where they never were."""
+    """Seconds until exactly the expected causes were named, or None if they never were."""
     done: list[str]
 
 
 def played(scene: Scene) -> Played:
-    """Let five agents live through ``scene``."""
+    """Run ``scene`` with five agents and return their response."""
     stage = Stage(scene)
     dark = SlidingWindow(SHOP)
     windows = {it: dark if role is scene.blind else stage.window for it, role in AGENTS.items()}
@@ -168,7 +171,7 @@ def played(scene: Scene) -> Played:
     return Played(len(swarm.council.incidents), named_s, done)
 
 
-# --- what happens --------------------------------------------------------------------------------
+# --- scenario scripts -----------------------------------------------------------------------------
 
 
 def _once(happens: Callable[[Stage], object]) -> Script:

@@ -1,4 +1,4 @@
-"""What sensing costs: points a second on one core, through the whole path, and each sense alone."""
+"""Detector benchmarks: end-to-end points per second on one core, and each detector's cost."""
 
 import gzip
 import random
@@ -23,12 +23,12 @@ from lab.evaluation.replay import batches
 LEAST_POINTS_A_SECOND = 20_000.0
 MOST_US_A_SAMPLE = 50.0
 MOST_WATCH_CORES = 0.15
-"""Of each agent: five of them take half of what a swarm may."""
+"""Budget for one agent's detector. Five of them use half of the swarm's CPU budget."""
 MOST_CORES = 1.5
-"""For 2,000 spans and 2,000 log lines a second, and 20,000 series every fifteen seconds."""
+"""CPU budget for 2,000 spans and 2,000 log lines per second, and 20,000 series every 15 s."""
 SERVICES, METRICS, STEPS, STEP_S = 40, 25, 70, 60.0
 SPANS_A_STEP = LINES_A_STEP = SERVICES * METRICS
-"""As many spans, and as many log lines, as there are samples: all three kinds weigh alike."""
+"""The same number of spans and log lines as metric samples, so that all three have equal weight."""
 LINES = (
     ("INFO", "GET /items/{0} finished in {1} ms"),
     ("INFO", "payment {0} accepted, {1} cents"),
@@ -37,15 +37,15 @@ LINES = (
     ("WARN", "slow answer from 10.0.0.{1}:8080 for request {0}"),
     ("ERROR", 'order {0} refused: "card expired"'),
 )
-"""What a service writes, with the share of each beside it."""
+"""Log line templates with their severity. ``LINE_SHARES`` has their relative frequencies."""
 LINE_SHARES = (50, 20, 10, 18, 1.5, 0.5)
 LONE_SAMPLES = 4_000
-"""Of one signal, for the judges of lone signals."""
+"""Number of samples for timing the single-series detectors."""
 START_S = 1_700_000_000.0
 
 
 def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
-    """Measure in processor time, medians of ``rounds``; ``say`` takes a line of progress."""
+    """Return the median CPU costs over ``rounds`` rounds. ``say`` receives progress messages."""
     sitting = Sitting.of(say)
 
     def one_round(number: int) -> tuple[float, float, float, float, float, float, float]:
@@ -118,7 +118,7 @@ def _median(values: list[float]) -> float:
 
 
 class _Average:
-    """The cheapest thing that could be called a judge, as a limit."""
+    """A moving average, as a lower bound for the cost of a detector."""
 
     def __init__(self) -> None:
         self._level = 0.0
@@ -143,7 +143,7 @@ def _each_us(step: Callable[[float], object]) -> float:
 
 
 def _whole_path(seed: int) -> float:
-    """Points a second from compressed files through decoding, history and the detector."""
+    """Return the points per second for decoding compressed files, storing and detection."""
     with tempfile.TemporaryDirectory() as scratch:
         recording = _recorded(Path(scratch), random.Random(seed))
         history = History(recording.services, recording.calls, recording.changes)
@@ -160,7 +160,7 @@ def _whole_path(seed: int) -> float:
 
 
 def _recorded(folder: Path, rng: random.Random) -> Recording:
-    """A recording of noise: metrics of every service, spans between them, lines that they log."""
+    """Write and load a synthetic recording with random metrics, spans and log lines."""
     services = [f"service-{number}" for number in range(SERVICES)]
     end_s = START_S + STEPS * STEP_S
     header = {

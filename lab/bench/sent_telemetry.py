@@ -1,4 +1,4 @@
-"""What a swarm of five pays for a busy fleet's telemetry: every process reads all of it for itself."""
+"""CPU cost of a busy fleet's telemetry for a five-agent swarm, where each process reads it all."""
 
 import gzip
 import itertools
@@ -29,18 +29,18 @@ if TYPE_CHECKING:
 __all__ = ["NAMES", "cores", "lines", "series", "spans"]
 
 AGENTS = 5
-"""Each with a detector of its own; the engine hears the same without one."""
+"""Each agent runs a detector. The engine ingests the same data without one."""
 SERVICES, SECONDS, LOOKS_A_SECOND = 200, 5, 4
 SPANS = LINES = 2_000
-"""A second; and 20,000 series every fifteen seconds."""
+"""Spans and log lines per second. There are also 20,000 series every 15 seconds."""
 SERIES_OF_A_SERVICE, SCRAPE_S = 100, 15
 START_NS = 1_700_000_000_000_000_000
 NAMES = [f"service-{number}" for number in range(SERVICES)]
-"""Another fleet's may be given instead: each of its services says as much as each of these."""
+"""Default service names. With a different list, the volume per service stays the same."""
 
 
 def cores(seed: int) -> float:
-    """Processor time that all processes together take for a second of that load."""
+    """Return the CPU seconds that all processes together need for one second of this load."""
     rng = random.Random(seed)
     calls = itertools.pairwise(NAMES)
     manifest = Manifest(
@@ -54,7 +54,7 @@ def cores(seed: int) -> float:
 
 
 def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> float:
-    """Processor time of one process for a second of it."""
+    """Return the CPU seconds that one process needs for one second of this load."""
     names = ServiceNames(NAMES)
     hearing = Ingest({}, manifest, Sinks(window.add, None, window.remember))
     spent_ns = 0
@@ -78,7 +78,7 @@ def _request(path: str, body: bytes) -> SentRequest:
 
 
 def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentRequest:
-    """A second's calls between neighbours, each told by both sides."""
+    """Build an OTLP request with one second of client and server spans between services."""
     request = ExportTraceServiceRequest()
     for _ in range(SPANS * len(names) // SERVICES // 20):
         place = rng.randrange(len(names) - 1)
@@ -97,7 +97,7 @@ def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentR
 
 
 def lines(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentRequest:
-    """A second's log lines."""
+    """Build an OTLP request with one second of log lines."""
     request = ExportLogsServiceRequest()
     for _ in range(LINES * len(names) // SERVICES // 20):
         rows = request.resource_logs.add()
@@ -111,7 +111,7 @@ def lines(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentR
 
 
 def series(second: int, at_ns: int, names: Sequence[str] = NAMES) -> SentRequest:
-    """A fifteenth of the services tells all of its series."""
+    """Build an OTLP request with all series of the services due in this second (one in 15)."""
     request = ExportMetricsServiceRequest()
     for service in names[second % SCRAPE_S :: SCRAPE_S]:
         rows = request.resource_metrics.add()

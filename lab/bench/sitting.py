@@ -1,4 +1,4 @@
-"""One sitting of a bench: it says how long it takes, ends in time, and keeps what Ctrl-C interrupts."""
+"""A benchmark session that reports progress, keeps to a time budget and survives Ctrl-C."""
 
 import threading
 import time
@@ -12,60 +12,62 @@ from lab.bench.reference_work import REFERENCE_MS, Reference, against
 __all__ = ["WITHIN_S", "Say", "Sitting"]
 
 WITHIN_S = 540.0
-"""A slow machine takes fewer rounds, not longer; a minute is left for what cannot be shortened."""
+"""Time budget. A slow machine runs fewer rounds; one more minute is reserved for fixed work."""
 SILENT_S = 10.0
-"""After so long without a word it says that it is alive."""
+"""Seconds without output after which a progress message is printed."""
 
 Say = Callable[[str], None]
-"""Takes a line of progress."""
+"""A callback that receives one line of progress output."""
 Result = TypeVar("Result")
 
 
 class Sitting:
-    """The rounds of one bench, with the reference work between them."""
+    """Runner for the rounds of one benchmark, which times the reference workload between them."""
 
     def __init__(
         self, say: Say, within_s: float = WITHIN_S, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """Begin now; ``say`` takes what is said, ``clock`` gives seconds."""
+        """Start the time budget now. ``say`` receives progress lines and ``clock`` returns seconds."""
         self._say, self._clock = say, clock
         self._began_s = self._said_s = clock()
         self._ends_s = self._began_s + within_s
         self.reference = Reference()
         self.interrupted = False
-        """Whether Ctrl-C has ended it: nothing more is measured."""
+        """Whether Ctrl-C was pressed, after which nothing more is measured."""
         self.left_out = 0
-        """Parts that there was no time for."""
+        """Number of parts that were skipped for lack of time."""
         self.found: list[Figure] = []
-        """What its parts have found so far."""
+        """The results collected so far."""
 
     @classmethod
     def of(cls, say: Say) -> "Sitting":
-        """The sitting that ``say`` is, or a new one that speaks by it."""
+        """Return ``say`` if it is already a session, or else a new session that reports to it."""
         return say if isinstance(say, Sitting) else cls(say)
 
     def __call__(self, line: str) -> None:
-        """Tell how it goes."""
+        """Report one line of progress."""
         self._said_s = self._clock()
         self._say(line)
 
     def fewer(self, count: int) -> int:
-        """``count`` repetitions, or as many as a slower machine does in the same time."""
+        """Scale down ``count`` repetitions so that a slower machine needs the same time."""
         return max(1, round(count * min(1.0, REFERENCE_MS / self.reference.clock_ms)))
 
     def rounds(
         self, count: int, measure: Callable[[int], Result], share: float = 1.0
     ) -> list[Result]:
-        """What ``measure`` gives for round after round, each with its number.
+        """Call ``measure`` with each round number and return the results.
 
         Args:
-            count: how many there are to be.
-            measure: one round.
-            share: how much of the time that is left these rounds may take. The first is always
-                measured; another one only if it will end in time, were it as long as the longest.
+            count: The number of rounds wanted.
+            measure: Runs one round.
+            share: The fraction of the remaining time that the rounds may use. The first round
+                always runs. Later rounds start only if a round as long as the longest so far would
+                fit.
 
         Returns:
-            Those that came to their end: fewer where time is short or Ctrl-C came, even none.
+            The results of the completed rounds. There may be fewer, or none, after Ctrl-C or if
+            time is short.
         """
         found: list[Result] = []
         longest_s, began_s = 0.0, self._clock()
@@ -84,7 +86,7 @@ class Sitting:
         return found
 
     def parts(self, *parts: Callable[[], Iterable[Figure]]) -> list[Figure]:
-        """What all ``parts`` find, one after the other; of who is interrupted, what was complete."""
+        """Run ``parts`` in order and return their results. After Ctrl-C, keep the completed ones."""
         before = len(self.found)
         for part in parts:
             if self.interrupted:
@@ -94,7 +96,7 @@ class Sitting:
                 continue
             begin = len(self.found)
             try:
-                # A part may have parts itself, and put there what they found.
+                # Overwrite, because nested parts may already have added their results.
                 self.found[begin:] = list(part())
             except KeyboardInterrupt:
                 self.interrupted = True
@@ -103,13 +105,13 @@ class Sitting:
     def against(
         self, figure: Figure, *, by_clock: bool = False, worst: float | None = None
     ) -> Figure:
-        """``figure`` as a multiple of the reference work; ``by_clock`` where it is no processor time."""
+        """Express ``figure`` relative to the reference workload. Set ``by_clock`` for wall time."""
         reference = self.reference
         return against(figure, reference.clock_ms if by_clock else reference.processor_ms, worst)
 
     @contextmanager
     def alive(self) -> Generator[None]:
-        """Say now and then that it goes on, for as long as the context lasts."""
+        """Print a progress message during long silences for the duration of the context."""
         over = threading.Event()
 
         def watch() -> None:

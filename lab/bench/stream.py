@@ -1,9 +1,9 @@
-"""``main.py bench stream``: what a screen costs, beside other servers and a limit in C.
+"""``main.py bench stream``: server cost per UI client, against other servers and a C baseline.
 
-Each row is a server process of its own on one core and a load process on another. Those that are
-compared stand ready side by side, all stopped but one, and are measured in turn, a second each; what
-is compared is what was measured in the same round, and the figure is the median of the rounds. After
-some rounds all are started anew. The aims are those of the product, not of this machine.
+Each server runs on one core and its load generator on another. All compared servers are started
+together and suspended, then resumed in turn for one second each. Ratios are computed within a
+round, and the median over the rounds is reported. The servers are restarted every few rounds. The
+targets are the product's and are not adjusted for this machine.
 """
 
 import shutil
@@ -23,11 +23,14 @@ from lab.bench.stream_sizes import batched_and_json, fifth_of_fifty, fifth_of_fi
 
 ROUNDS = 12
 ROUNDS_OF_A_SET = 3
-"""Then all servers are started anew: where a process lies in memory makes it a tenth dearer or cheaper for
-as long as it lives (1.69 × in twelve rounds of one set, 1.8 to 2.05 in four rounds each of four others)."""
+"""Rounds after which all servers are restarted.
+
+Memory layout changes a process's cost by about 10 % for its lifetime (1.69 × in twelve rounds with
+one set of processes, 1.8 to 2.05 in four rounds each with four other sets).
+"""
 STALLED_ROUNDS = 9
 SHOW_EVERY_MS = 100
-"""The engine's own tick: what keeps it waiting for a tenth of that does not matter to it."""
+"""The engine's update interval. Event loop delays of up to a tenth of it are harmless."""
 _KINDS = {
     "write_loop": "write",
     "ours": "ours",
@@ -45,16 +48,16 @@ def _figure(name: str, value: float, unit: str, aim: float, better: str, **besid
 
 
 def _ratios(over: list[float], under: list[float]) -> tuple[float, dict[str, float]]:
-    """The median of the ratios round by round, and their range and number.
+    """Return the median of the per-round ratios, with their range and count.
 
-    A machine that runs slower for a minute does so for both of a round.
+    Ratios within a round cancel out temporary slowdowns of the machine.
     """
     found = [one / other for one, other in zip(over, under, strict=True)]
     return statistics.median(found), {"least": min(found), "most": max(found), "n": len(found)}
 
 
 def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]:
-    """Measure everything; ``say`` is told what goes on."""
+    """Run all stream benchmarks. ``say`` receives progress messages."""
     sitting = Sitting.of(say)
     with tempfile.TemporaryDirectory(prefix="bench-stream-") as folder:
         scratch = Path(folder)
@@ -73,7 +76,7 @@ def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]
         )
 
 
-# --- the parts -----------------------------------------------------------------------------------
+# --- benchmark parts ------------------------------------------------------------------------------
 
 
 def _fan_out(rounds: int, clients: int, limit: str | None, sitting: Sitting) -> list[Figure]:
@@ -143,7 +146,7 @@ def _fan_out(rounds: int, clients: int, limit: str | None, sitting: Sitting) -> 
 
 
 def _many(sitting: Sitting) -> list[Figure]:
-    # Beyond that the process would need more files than it may open.
+    # More clients would exceed the limit on open files.
     row = run("ours", 10_000, 2.5, ask=5, acks=True, measure_s=6.0, warm_s=2.0)
     sitting(f"ten thousand {_line(row)}")
     sitting.reference.run()
@@ -155,7 +158,7 @@ def _many(sitting: Sitting) -> list[Figure]:
 
 
 def _beside(clients: int, sitting: Sitting) -> list[Figure]:
-    """How long the engine, which shares the loop with the hub, waits for its turn."""
+    """Measure how much the hub delays the engine, with which it shares an event loop."""
     crowds = {"none": (1, 0), "all": (clients, 0), "attacked": (clients, 1)}
     late: dict[str, float] = {}
     rate: dict[str, float] = {}
@@ -163,7 +166,7 @@ def _beside(clients: int, sitting: Sitting) -> list[Figure]:
         with serving("beside", reading, 20) as server:
             load = Load(server.port, server.pid, reading, 20, 0.5, 4.0, acks=True, signals=True)
             with loading(load) as process:
-                server.reads()  # What was noted while they connected.
+                server.reads()  # Discard the delay measured while the clients connected.
                 with attacked(server.port, attackers):
                     late[name] = float(server.reads())
                 found = measured(process)

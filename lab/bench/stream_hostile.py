@@ -1,7 +1,8 @@
-"""Clients that mean harm, for ``main.py bench stream``: ``stream_hostile.py PORT``, until killed.
+"""Hostile clients for ``main.py bench stream``. Usage: ``stream_hostile.py PORT``.
 
-Fifty at a time, as fast as one process can: half-said handshakes, wrong tokens, wrong origins, giant
-frames, endless fragments, floods of pings, of commands and of nonsense. Prints nothing.
+Fifty concurrent clients send incomplete handshakes, wrong tokens and origins, huge frames, endless
+fragments, and floods of pings, commands and garbage as fast as possible. The process prints nothing
+and runs until it is killed.
 """
 
 import asyncio
@@ -25,7 +26,7 @@ def _request(token: str = TOKEN, extra: str = "") -> bytes:
 
 
 def masked(opcode: int, payload: bytes) -> bytes:
-    """A frame from a client, masked with zeroes."""
+    """Build a client WebSocket frame with an all-zero mask."""
     size = len(payload)
     if size < 126:
         return bytes((opcode, 0x80 | size)) + bytes(4) + payload
@@ -48,7 +49,7 @@ ATTACKS: dict[str, bytes] = {
     "a flood of resyncs": _STARTED + masked(0x81, b'{"op":"resync"}') * 5_000,
     "nonsense": _request() + b"\xff" * 1000,
 }
-"""What each one writes, in one piece."""
+"""The bytes that each kind of hostile client sends in a single write."""
 
 
 async def _attack(port: int, rng: random.Random) -> None:
@@ -65,8 +66,8 @@ async def _attack(port: int, rng: random.Random) -> None:
 
 
 async def main(port: int) -> None:
-    """Attack until killed."""
-    os.nice(19)  # The readers, on the same core, shall be slow for the server's reasons alone.
+    """Run the hostile clients until the process is killed."""
+    os.nice(19)  # Yield the shared core, so that only the server can slow the readers.
     async with asyncio.TaskGroup() as tasks:
         for number in range(AT_ONCE):
             tasks.create_task(_attack(port, random.Random(number)))

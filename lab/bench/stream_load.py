@@ -1,7 +1,7 @@
-"""The clients of ``main.py bench stream``: one process, raw sockets, as little work as can be.
+"""Load generator for ``main.py bench stream``: one process with minimal raw-socket clients.
 
-``stream_load.py JSON`` with the fields of ``Load``; prints the fields of ``Measured`` as JSON: once, or,
-where it is ``standing``, a line for each line that it reads.
+Usage: ``stream_load.py JSON``, with the fields of ``Load``. It prints a ``Measured`` as JSON once
+or, with ``standing``, once for each line on stdin.
 """
 
 import os
@@ -22,61 +22,61 @@ from engine.stream.wire import BINARY, Ack, Start, encode_message
 from lab.bench.stream_server import TOKEN
 
 KNOCKING = 50
-"""Connections that wait to be let in at the same time."""
+"""Number of WebSocket handshakes in progress at the same time."""
 
 
 class Load(msgspec.Struct, frozen=True):
-    """What to do."""
+    """Settings of the load generator."""
 
     port: int
     pid: int
-    """The server's, whose processor time and memory are read."""
+    """PID of the server, whose CPU time and memory are measured."""
     clients: int
     hz: int
-    """The rate class to ask for."""
+    """The update rate that clients request."""
     warm_s: float
     measure_s: float
     stalled: int = 0
-    """Of the clients, how many read nothing until the others have been measured."""
+    """Number of clients that read nothing until the others have been measured."""
     starts: bool = True
-    """Whether the server speaks our protocol and waits for ``start``."""
+    """Whether the server uses our protocol and waits for a ``start`` message."""
     acks: bool = False
-    """Whether clients acknowledge once a second, as the protocol asks."""
+    """Whether clients send an acknowledgement every second, as the protocol requires."""
     tls: bool = False
     signals: bool = False
-    """Whether to send the server SIGUSR1 when measuring begins, and when it ends."""
+    """Whether to send SIGUSR1 to the server at the start and end of a measurement."""
     standing: bool = False
-    """Whether to measure when told to, as often as that is, and to stop the server in between.
+    """Whether to measure repeatedly on request and suspend the server in between.
 
-    So that others can be measured in turn, on the same core, within seconds of each other.
+    This lets several servers be measured on the same core within seconds of each other.
     """
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """What came of it."""
+    """The results of one load measurement."""
 
     messages: int
     hz: float
-    """Messages a second that a reading client got."""
+    """Messages per second received by each reading client."""
     cpu_us: float
-    """Processor time of the server for each message delivered; its kernel's threads count."""
+    """Server CPU time per delivered message, including its core's kernel softirq thread."""
     p50_ms: float
     p99_ms: float
     kb_a_client: float
-    """Memory of the server for each client, once all were connected and served."""
+    """Server memory per client, after all clients were connected and served."""
     rss_mb: float
     grown_mb: float
-    """By how much the server grew while it was measured."""
+    """Growth of the server's memory during the measurement."""
     lost: int
-    """Connections that broke."""
+    """Number of connections that were lost."""
     in_sync_ms: float = 0.0
-    """Of the stalled clients, the longest from reading again to the snapshot."""
+    """Longest time that a stalled client needed to get a snapshot after it resumed reading."""
     synced: int = 0
-    """Stalled clients that got one."""
+    """Number of stalled clients that received a snapshot."""
 
 
 class Client:
-    """One socket, and what is left of the frame that it is in."""
+    """A client socket with its buffer for an incomplete frame."""
 
     __slots__ = ("gap_ns", "raw", "tail")
 
@@ -86,7 +86,7 @@ class Client:
         self.gap_ns = 0
 
     def take(self, data: bytes, ages: list[int], now_ns: int) -> int:
-        """How many binary messages ended in ``data``."""
+        """Parse ``data``, append message ages to ``ages``, and count the complete binary messages."""
         if self.tail:
             data = self.tail + data
         place, count = 0, 0
@@ -110,7 +110,7 @@ class Client:
 
 
 def _knocking(load: Load, number: int, context: ssl.SSLContext | None) -> socket.socket:
-    """A connection that has asked to be let in."""
+    """Open a connection and send the WebSocket handshake request."""
     raw = socket.socket()
     raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     if number < load.stalled:
@@ -129,7 +129,7 @@ def _knocking(load: Load, number: int, context: ssl.SSLContext | None) -> socket
 
 
 def _admitted(load: Load, raw: socket.socket, number: int) -> Client:
-    """The client behind ``raw``, once it was let in."""
+    """Wait for the handshake response on ``raw`` and return the connected client."""
     head = b""
     while b"\r\n\r\n" not in head:
         got = raw.recv(4096)
@@ -145,7 +145,7 @@ def _admitted(load: Load, raw: socket.socket, number: int) -> Client:
 
 
 def _masked(payload: bytes) -> bytes:
-    """A text frame from a client, masked with zeroes."""
+    """Build a client text frame with an all-zero mask."""
     assert len(payload) < 1 << 16
     size = (
         bytes([0x80 | len(payload)])
@@ -156,7 +156,7 @@ def _masked(payload: bytes) -> bytes:
 
 
 class Crowd:
-    """All clients, read as they have something."""
+    """All load clients, read through epoll as data arrives."""
 
     def __init__(self, load: Load) -> None:
         context = None
@@ -168,11 +168,13 @@ class Crowd:
         said = time.monotonic()
         for first in range(0, load.clients, KNOCKING):
             numbers = range(first, min(first + KNOCKING, load.clients))
-            # Together: one after the other, each would wait for a turn of the server and of ours.
+            # Connect in batches, because sequential handshakes would each wait for both event
+            # loops.
             knocking = [_knocking(load, number, context) for number in numbers]
             for number, raw in zip(numbers, knocking, strict=True):
                 self.clients.append(_admitted(load, raw, number))
-            # Whoever says nothing for three seconds is served less often: so it is while we connect.
+            # The server throttles clients that are silent for three seconds, so acknowledge while
+            # connecting.
             if load.starts and time.monotonic() - said > 1:
                 said = time.monotonic()
                 self.acknowledge()
@@ -183,7 +185,7 @@ class Crowd:
             self.poll.register(client.raw.fileno(), select.EPOLLIN)
 
     def read(self, seconds: float, ages: list[int]) -> int:
-        """Read for so long; how many messages came."""
+        """Read from all clients for ``seconds`` seconds and return the number of messages."""
         count, end, ack = 0, time.monotonic() + seconds, time.monotonic() + 1
         while (now := time.monotonic()) < end:
             if self.load.acks and now > ack:
@@ -211,7 +213,7 @@ class Crowd:
                 return count
 
     def acknowledge(self) -> None:
-        """Say for every reading client that it shows what came."""
+        """Send an acknowledgement from every client that is not stalled."""
         ack = _masked(encode_message(Ack(1, 0, 0)))
         for client in self.clients[self.load.stalled :]:
             try:
@@ -220,7 +222,7 @@ class Crowd:
                 continue
 
     def wake_stalled(self) -> tuple[int, float]:
-        """Let the stalled ones read: how many got their snapshot, and the longest it took, in ms."""
+        """Resume the stalled clients. Return how many got a snapshot and the longest wait in ms."""
         stalled = self.clients[: self.load.stalled]
         began_ns = time.monotonic_ns()
         for client in stalled:
@@ -234,7 +236,7 @@ class Crowd:
 
 
 def _softirqs(pid: int) -> list[Path]:
-    """The kernel's thread that finishes what the server's one core has begun, if that can be seen."""
+    """Return the ``schedstat`` path of the softirq thread on the server's core, if visible."""
     cores = os.sched_getaffinity(pid)
     if len(cores) > 1:
         return []
@@ -257,7 +259,7 @@ def _rss_kb(pid: int) -> int:
 
 
 class Measuring:
-    """The crowd of ``load``, connected and served, and what its server was like without it."""
+    """A pool of connected clients, with the server's memory use from before they connected."""
 
     def __init__(self, load: Load) -> None:
         """Connect and warm up."""
@@ -270,16 +272,16 @@ class Measuring:
         self._kb_a_client = (self._full_kb - empty_kb) / load.clients
 
     def warm(self) -> None:
-        """Read until all is going as it will go on."""
+        """Read messages until the connections reach a steady state."""
         if self._load.starts:
             self._crowd.acknowledge()
         self._crowd.read(self._load.warm_s, [])
         if self._load.starts:
-            self._crowd.acknowledge()  # Enough for a short run; with ``acks`` it is said every second.
+            self._crowd.acknowledge()  # Enough for a short run; ``acks`` repeats it every second.
             self._crowd.read(min(self._load.warm_s, 0.5), [])
 
     def measure(self) -> Measured:
-        """Measure, and wake who was stalled."""
+        """Take one measurement, then resume the stalled clients."""
         load, crowd = self._load, self._crowd
         ages: list[int] = []
         cpu_s, began = _cpu_s(load, self._softirqs), time.monotonic()
@@ -307,7 +309,7 @@ class Measuring:
         )
 
     def measure_awake(self) -> Measured:
-        """As ``measure``, of a server that is stopped before and after."""
+        """Resume the suspended server, take one measurement, and suspend it again."""
         os.kill(self._load.pid, signal.SIGCONT)
         self.warm()
         found = self.measure()
@@ -316,7 +318,7 @@ class Measuring:
 
 
 def main(load: Load) -> None:
-    """Do what ``load`` says."""
+    """Generate the load that ``load`` describes and print the measurements."""
     measuring = Measuring(load)
     if not load.standing:
         _say(measuring.measure())
@@ -326,7 +328,7 @@ def main(load: Load) -> None:
     sys.stdout.flush()
     for _ in sys.stdin:
         _say(measuring.measure_awake())
-    os.kill(load.pid, signal.SIGKILL)  # Whoever started both has gone.
+    os.kill(load.pid, signal.SIGKILL)  # The parent of both processes has exited.
 
 
 def _say(found: Measured) -> None:

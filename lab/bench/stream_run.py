@@ -1,4 +1,4 @@
-"""One run of ``main.py bench stream``: a server on one core, its load on another, attackers beside it."""
+"""Process management for ``main.py bench stream``: server, load generator and hostile clients."""
 
 import os
 import shutil
@@ -13,13 +13,13 @@ from lab.bench.stream_load import Load, Measured
 
 SIZE = 4096
 WARM_S, MEASURE_S = 0.25, 1.0
-"""Of those that are measured in turn: a machine that changes its speed shall not do so in between."""
+"""Warm-up and measurement time for interleaved servers, short so that machine speed is stable."""
 LOAD_S = 300
-"""Longer than any load takes, also on a machine that is busy."""
+"""Timeout for a load generator, generous enough for a busy machine."""
 
 
 class Server:
-    """A server of its own process."""
+    """A benchmark server that runs as a subprocess."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
@@ -27,23 +27,23 @@ class Server:
         self.port = int(self.reads() or 0)
 
     def reads(self) -> str:
-        """The next line that it says; nothing when it has ended."""
+        """Return the server's next output line, or an empty string if it has exited."""
         assert self._process.stdout is not None
         return self._process.stdout.readline().strip()
 
 
 class Standing:
-    """A server with all its clients, stopped whenever it is not measured."""
+    """A server with connected clients that is suspended between measurements."""
 
     def __init__(self, load: subprocess.Popen[str]) -> None:
         self._load = load
         self._reads()
 
     def measured(self) -> Measured:
-        """Measure it for a moment.
+        """Resume the server briefly and return one measurement.
 
         Raises:
-            ValueError: it has ended.
+            ValueError: The load generator has exited.
         """
         assert self._load.stdin is not None
         self._load.stdin.write("\n")
@@ -61,10 +61,10 @@ class Standing:
 
 @contextmanager
 def standing(kind: str, clients: int, hz: int, *, acks: bool = False) -> Generator[Standing]:
-    """A server of ``kind`` and ``clients`` that it serves, to be measured in turn with others.
+    """Start a server of ``kind`` with ``clients`` clients and suspend it until it is measured.
 
     Raises:
-        ValueError: the server or its load failed.
+        ValueError: The server or the load generator failed.
     """
     with serving(kind, clients, hz) as server:
         starts = kind.startswith("ours")
@@ -95,21 +95,21 @@ def run(
     warm_s: float = 0.5,
     measure_s: float = 2.0,
 ) -> Measured:
-    """Measure one server.
+    """Start a server with its clients and take one measurement.
 
     Args:
-        kind: which, as ``stream_server`` names them, or the path of a program.
-        clients: how many connect, those that are stalled among them.
-        hz: how often it sends.
-        ask: the rate class that clients ask for.
-        stalled: of the clients, how many read nothing while it is measured.
-        acks: whether clients acknowledge, every second.
-        tls: whether they speak TLS.
-        warm_s: seconds before anything counts.
-        measure_s: seconds that count.
+        kind: A server name from ``stream_server``, or the path of a program.
+        clients: Number of clients, including the stalled ones.
+        hz: The rate at which the server sends.
+        ask: The update rate that clients request.
+        stalled: Number of clients that read nothing during the measurement.
+        acks: Whether clients send an acknowledgement every second.
+        tls: Whether clients use TLS.
+        warm_s: Warm-up time in seconds.
+        measure_s: Measurement time in seconds.
 
     Raises:
-        ValueError: the server or its load failed.
+        ValueError: The server or the load generator failed.
     """
     with serving(kind, clients, hz) as server:
         starts = kind.startswith("ours")
@@ -130,16 +130,16 @@ def run(
 
 
 def loading(load: Load) -> AbstractContextManager[subprocess.Popen[str]]:
-    """The clients, as a process that ends when it has measured."""
+    """Start the load generator as a subprocess that exits after its measurement."""
     argv = _on_core(1, [sys.executable, "-m", "lab.bench.stream_load"])
     return _process([*argv, msgspec.json.encode(load).decode()], told=subprocess.PIPE)
 
 
 def measured(load: subprocess.Popen[str]) -> Measured:
-    """What ``load`` measured, once it has ended.
+    """Wait for the load generator to exit and return its measurement.
 
     Raises:
-        ValueError: it failed, or never ended.
+        ValueError: The load generator failed or timed out.
     """
     try:
         said, complaint = load.communicate(timeout=LOAD_S)
@@ -156,10 +156,10 @@ def _failed(complaint: str | None) -> ValueError:
 
 @contextmanager
 def serving(kind: str, clients: int, hz: float) -> Generator[Server]:
-    """A server of ``kind``, that begins to send when all ``clients`` are there.
+    """Run a server of ``kind`` that starts sending once all ``clients`` have connected.
 
     Raises:
-        ValueError: it did not start.
+        ValueError: The server did not start.
     """
     module = [sys.executable, "-m", "lab.bench.stream_server", kind]
     program = [kind] if kind.startswith("/") else module
@@ -172,7 +172,7 @@ def serving(kind: str, clients: int, hz: float) -> Generator[Server]:
 
 @contextmanager
 def attacked(port: int, attackers: int) -> Generator[None]:
-    """So many processes of fifty hostile clients each, for as long as the context lasts."""
+    """Run ``attackers`` processes of fifty hostile clients each for the duration of the context."""
     with ExitStack() as stack:
         for _ in range(attackers):
             argv = [sys.executable, "-m", "lab.bench.stream_hostile", str(port)]
@@ -182,7 +182,7 @@ def attacked(port: int, attackers: int) -> Generator[None]:
 
 @contextmanager
 def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subprocess.Popen[str]]:
-    """``argv``, killed at the end; ``told`` is PIPE for one that is spoken to and may complain."""
+    """Run ``argv`` and kill it when the context exits. ``told`` sets its stdin and stderr."""
     process = subprocess.Popen(argv, stdin=told, stdout=subprocess.PIPE, stderr=told, text=True)
     try:
         yield process
@@ -195,7 +195,7 @@ def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subpr
 
 
 def _on_core(number: int, argv: list[str]) -> list[str]:
-    """``argv`` kept to one processor, where there are two to tell apart."""
+    """Prefix ``argv`` with ``taskset`` to pin it to one core, if there are at least two."""
     cores = sorted(os.sched_getaffinity(0))
     taskset = shutil.which("taskset")
     return [taskset, "-c", str(cores[number]), *argv] if taskset and len(cores) > 1 else argv

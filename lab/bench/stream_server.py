@@ -1,7 +1,7 @@
-"""The servers that ``main.py bench stream`` compares, each a process: ``stream_server.py KIND N HZ SIZE``.
+"""The servers that ``main.py bench stream`` compares: ``stream_server.py KIND N HZ SIZE``.
 
-Each prints its port, waits for N clients, and sends SIZE bytes to all of them HZ times a second. The
-bytes begin with the header of ``controlroom.v1.bin``, so that the load can tell how old they are.
+Each prints its port, waits for N clients, and sends SIZE bytes to all of them HZ times per second.
+Messages start with the ``controlroom.v1.bin`` header, so the load generator can compute their age.
 """
 
 import asyncio
@@ -32,20 +32,20 @@ async def _refuse(command: Command) -> Reply:
 
 
 class _Ticks:
-    """Moments HZ times a second; one that is late is not made up for."""
+    """A fixed-rate timer that skips missed ticks."""
 
     def __init__(self, hz: float) -> None:
         self._period = 1 / hz
         self._next = time.monotonic()
 
     async def next(self) -> None:
-        """Wait for the next one."""
+        """Wait for the next tick."""
         self._next = max(self._next + self._period, time.monotonic())
         await asyncio.sleep(self._next - time.monotonic())
 
 
 async def ours(count: int, hz: float, size: int, listen: Listen | None = None) -> None:
-    """The engine's own hub: tokens, limits, snapshots, everything."""
+    """Serve clients with the engine's real hub, including tokens, limits and snapshots."""
     hub = Hub(token=TOKEN, epoch=1, on_command=_refuse, listen=listen)
     async with hub.serving():
         _say((hub.tls_address or hub.address).rpartition(":")[2])
@@ -54,18 +54,17 @@ async def ours(count: int, hz: float, size: int, listen: Listen | None = None) -
         ticks, number = _Ticks(hz), 0
         while True:
             number += 1
-            # A text as long as makes the delta SIZE bytes long, and another one each time.
+            # Use new random text on each tick, sized so that the delta is SIZE bytes long.
             text = os.urandom(size // 2).hex()[: size - HEADER.size - 16]
             hub.publish(ScreenState(at_ms=1_790_000_000_000 + number, notices=(text,)))
             await ticks.next()
 
 
 class Lateness:
-    """How late the event loop comes to a task that wants a turn every millisecond.
+    """A monitor of event loop lag, using a task that wakes every millisecond.
 
-    What counts is what this process itself did meanwhile: neither more than the wall clock says, nor
-    more than the processor time that was used since the last turn. What others on the machine do
-    is no work of a gateway.
+    Each delay is capped at the CPU time used since the last wake-up, so that other processes on the
+    machine do not affect the result.
     """
 
     PERIOD_S = 0.001
@@ -75,7 +74,7 @@ class Lateness:
         self._reported_s = time.monotonic()
 
     async def watch(self) -> None:
-        """Note every turn, until cancelled."""
+        """Record the lag of every wake-up until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             due, used_s = loop.time() + self.PERIOD_S, time.thread_time()
@@ -84,9 +83,9 @@ class Lateness:
             self._late_ms.append(late_s * 1000)
 
     def report(self) -> None:
-        """Say the 99th percentile of what was noted since the last report, in milliseconds.
+        """Print the 99th percentile of the lag since the last report, in milliseconds.
 
-        All of the time since then, where there was no turn at all.
+        If the task never woke, print the whole time since the last report.
         """
         late, now_s = sorted(self._late_ms), time.monotonic()
         _say(late[int(len(late) * 0.99)] if late else (now_s - self._reported_s) * 1000)
@@ -95,7 +94,7 @@ class Lateness:
 
 
 async def beside(count: int, hz: float, size: int) -> None:
-    """The hub, and beside it in the same loop a task that says at each SIGUSR1 how late it was."""
+    """Run the hub with a lag monitor in the same event loop. SIGUSR1 prints the lag."""
     lateness = Lateness()
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, lateness.report)
     async with asyncio.TaskGroup() as tasks:
@@ -104,7 +103,7 @@ async def beside(count: int, hz: float, size: int) -> None:
 
 
 async def by_broadcast(count: int, hz: float, size: int) -> None:
-    """What the library offers for it."""
+    """Serve clients with ``websockets.broadcast``."""
     clients: set[ServerConnection] = set()
 
     async def attend(connection: ServerConnection) -> None:
@@ -123,7 +122,7 @@ async def by_broadcast(count: int, hz: float, size: int) -> None:
 
 
 async def by_aiohttp(count: int, hz: float, size: int) -> None:
-    """What the server of aiohttp offers for it."""
+    """Serve clients with aiohttp's WebSocket server."""
     clients: set[web.WebSocketResponse] = set()
 
     async def attend(request: web.Request) -> web.WebSocketResponse:
@@ -153,7 +152,7 @@ async def by_aiohttp(count: int, hz: float, size: int) -> None:
 
 
 def raw(count: int, hz: float, size: int) -> None:
-    """``os.write`` of one ready frame and nothing else: the least that Python can do."""
+    """Serve clients with a bare ``os.write`` of a prebuilt frame, the lower bound for Python."""
     server = socket.create_server(("127.0.0.1", 0), backlog=4096)
     _say(server.getsockname()[1])
     clients = []
@@ -186,7 +185,7 @@ def _say(port: object) -> None:
 
 
 def main(kind: str, count: int, hz: float, size: int) -> None:
-    """Be one of the servers until killed."""
+    """Run the server named ``kind`` until the process is killed."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     match kind.partition(":"):

@@ -1,4 +1,4 @@
-"""Bytes of one tick in which a fifth of fifty agents change, in our form and in the plain one (pure)."""
+"""Size of a stream update in which 10 of 50 agents change, in our format and as JSON. No I/O."""
 
 import zlib
 
@@ -28,13 +28,13 @@ def _before_and_after() -> tuple[ScreenState, ScreenState]:
 
 
 def fifth_of_fifty() -> int:
-    """Bytes of the one frame."""
+    """Return the size of the binary delta frame in bytes."""
     old, new = _before_and_after()
     return len(delta_frame(BINARY, Snapshot(1, 1, old), Snapshot(1, 2, new), 1))
 
 
 def fifth_of_fifty_deflated() -> int:
-    """Bytes of the same frame compressed, as permessage-deflate would at its best (RFC 7692)."""
+    """Return the delta frame's size with the best permessage-deflate compression (RFC 7692)."""
     old, new = _before_and_after()
     frame = delta_frame(BINARY, Snapshot(1, 1, old), Snapshot(1, 2, new), 1)
     squeezed = zlib.compressobj(9, zlib.DEFLATED, -15)
@@ -42,12 +42,12 @@ def fifth_of_fifty_deflated() -> int:
 
 
 def batched_and_json() -> tuple[int, int]:
-    """Bytes of the one frame, and of a JSON message for each agent that changed."""
+    """Return the bytes of the delta frame and of one JSON message per changed agent."""
     old, new = _before_and_after()
     alone = [
         len(msgspec.json.encode({"op": "agent", "seq": 2, "at_ms": new.at_ms, "agent": row}))
         for name, row in new.agents.items()
         if row != old.agents[name]
     ]
-    # Each has a frame header of its own: four bytes from 126 on.
+    # Each message has its own frame header, which is four bytes for payloads of 126 bytes or more.
     return fifth_of_fifty(), sum(alone) + 4 * len(alone)

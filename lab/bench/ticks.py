@@ -1,4 +1,4 @@
-"""What a tick of the stream costs the window: decoding, folding and keeping it, for 500 agents."""
+"""Benchmark of decoding and applying a stream update in the 3D window, with 500 agents."""
 
 import time
 
@@ -18,11 +18,11 @@ __all__ = ["decoding"]
 
 AGENTS, TICKS, HZ = 500, 200, 20
 CHANGING = 25
-"""Agents that change in one tick: each speaks once a second."""
+"""Number of agents that change per tick, so that each changes once a second."""
 
 
 def decoding(tell: Tell) -> list[Figure]:
-    """Processor time of the thread for one tick, from the frame's bytes to the shown state."""
+    """Measure the thread's CPU time per tick, from the frame's bytes to the displayed state."""
     states = _states()
     known = Snapshot(1, 1, states[0])
     session = Session()
@@ -51,7 +51,7 @@ def decoding(tell: Tell) -> list[Figure]:
 
 
 def _states() -> list[ScreenState]:
-    """A busy swarm over a busy fleet: agents in turn, and every service and link, change."""
+    """Build states in which all services and links and a rotating set of agents change."""
     state = load(AGENTS, 1).frames[0].state
     found = [state]
     for tick in range(1, TICKS + 1):
@@ -70,6 +70,6 @@ def _states() -> list[ScreenState]:
 
 
 def _payload(frame: bytes) -> bytes:
-    """A WebSocket frame (RFC 6455) without its header, as the library hands it on."""
+    """Strip the header from a WebSocket frame (RFC 6455), as the library does."""
     length = frame[1] & 0x7F
     return frame[{126: 4, 127: 10}.get(length, 2) :]

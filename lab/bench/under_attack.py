@@ -1,8 +1,8 @@
-"""``bench consensus``, attacked: what is left of the throughput while one of five is a traitor.
+"""Part of ``bench consensus``: throughput while one of five agents is Byzantine.
 
-Processor time of the four honest replicas for one decision, beside that of the same four in the
-same rounds with nobody lying. Delay costs time instead, so it is measured in batches a second of
-counted time, beside the floor of the slow-primary monitor.
+It compares the CPU time per decision of the four honest replicas with and without an attack. A
+delay attack costs time rather than CPU, so it is measured in batches per simulated second and
+compared with the minimum rate of the slow-primary monitor.
 """
 
 from statistics import median
@@ -19,19 +19,19 @@ ROUNDS = 3
 DECISIONS = 12
 BACKUP, PRIMARY = 4, 0
 DELAYED_MS = 20_000
-"""Counted time in which a primary delays everything that it says."""
+"""Simulated duration of the attack in which the primary delays all its messages."""
 FLOOR = 1000 * DEFAULTS.pace_batches / DEFAULTS.pace_ms
-"""Batches a second below which a primary is given up."""
+"""Batches per second below which a primary is replaced."""
 
 
 def bench(say: Say) -> list[Figure]:
-    """All figures; ``say`` is told how it goes."""
+    """Run all attack benchmarks. ``say`` receives progress messages."""
     sitting = Sitting.of(say)
     return sitting.parts(lambda: measure(sitting), lambda: [delayed()])
 
 
 def measure(say: Say, decisions: int = DECISIONS) -> list[Figure]:
-    """A figure for each kind of attack that costs work."""
+    """Measure the remaining throughput under each attack that costs CPU time."""
     calm = Attacked(None, BACKUP)
     attacked = {kind: Attacked(kind, BACKUP) for kind in KINDS}
     calm.decide()
@@ -77,7 +77,7 @@ def _figure(kind: str, costs: dict[str, list[float]], ring: Attacked) -> Figure:
 
 
 def delayed(counted_ms: int = DELAYED_MS) -> Figure:
-    """Batches a second while the primary delays all that it says by just less than its timeout."""
+    """Measure batches per second while the primary delays messages to just below the timeout."""
     ring = Attacked("strategic_delay", PRIMARY)
     asked_ms = -1
     while ring.now_ms < counted_ms:

@@ -1,4 +1,4 @@
-"""A screen for windows where there is none: Xvfb, ended by the kernel when we end."""
+"""A virtual X display (Xvfb) for headless machines, which is killed when this process exits."""
 
 import os
 import select
@@ -15,14 +15,14 @@ WITHIN_S = 20.0
 
 
 class NoScreen(RuntimeError):
-    """No virtual screen can be had; the message says the command that mends it."""
+    """No virtual display could be started. The message includes the install command."""
 
 
 def start_screen(size: str = "1600x1000x24") -> tuple["subprocess.Popen[bytes]", str]:
-    """A virtual screen of ``size`` and the display it has; whoever asked for it ends it.
+    """Start Xvfb and return its process and display name. The caller must stop the process.
 
     Raises:
-        NoScreen: Xvfb is not installed, or did not start.
+        NoScreen: Xvfb is not installed or did not start.
     """
     program = shutil.which("Xvfb")
     if program is None:
@@ -50,7 +50,7 @@ def start_screen(size: str = "1600x1000x24") -> tuple["subprocess.Popen[bytes]",
 
 def _display(reader: int) -> str:
     said = b""
-    # poll, as select takes no descriptor above 1023.
+    # Use poll, because select cannot handle descriptors above 1023.
     waiting = select.poll()
     waiting.register(reader, select.POLLIN)
     while not said.endswith(b"\n"):

@@ -1,7 +1,7 @@
-"""Five minds, their council and the actuator's word, in virtual time: what they say is ordered at once.
+"""Five agents, their state machine and a stub actuator, running in virtual time.
 
-All of it is the product but the processes, the bus and the order of the log, which costs some tens of
-milliseconds live and nothing here.
+It uses production code but no processes, bus or consensus. Operations are ordered immediately,
+which takes tens of milliseconds in production.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -34,27 +34,26 @@ from engine.vocabulary import (
 
 AGENTS: Mapping[AgentId, Role] = {AgentId(AuthorId(f"{role}-1")): role for role in Role}
 MOST_ROUNDS = 24
-"""Turns of speaking within one second; an incident needs some ten from the alarm to its repair."""
+"""Maximum agent rounds per simulated second. An incident needs about ten from alarm to repair."""
 
 
 class Memory:
-    """What an agent said, for as long as it lives."""
+    """An in-memory record of the operations that an agent has submitted."""
 
     def __init__(self) -> None:
-        """Begin with nothing said."""
         self._said: dict[str, Operation] = {}
 
     def recall(self, identity: str) -> Operation | None:
-        """What was said under ``identity``."""
+        """Return the operation stored under ``identity``, or None."""
         return self._said.get(identity)
 
     def remember(self, identity: str, operation: Operation) -> None:
-        """Keep ``operation``."""
+        """Store ``operation`` under ``identity``."""
         self._said[identity] = operation
 
 
 class VirtualSwarm:
-    """The agents of one fleet, each with the window that it is given."""
+    """The five agents of one fleet, each reading the sliding window that it is given."""
 
     def __init__(
         self,
@@ -64,9 +63,9 @@ class VirtualSwarm:
         only_judge: Role | None = None,
         seed: int = 1,
     ) -> None:
-        """Begin at genesis.
+        """Create the agents at genesis.
 
-        With ``only_judge`` one agent's judgement of a plan stands for all: four seats have no say of their own.
+        With ``only_judge``, that agent's verdict on a plan is submitted for all five.
         """
         self._signers = {it: _signer(it, seed) for it in (*AGENTS, ACTUATOR)}
         self._genesis = Genesis(
@@ -83,10 +82,10 @@ class VirtualSwarm:
         }
         self._only_judge = only_judge
         self.said: list[Operation] = []
-        """Everything that was ordered."""
+        """All operations that have been ordered."""
 
     def think(self, now_ms: int) -> bool:
-        """Let each agent look once, and have ordered what it says; whether anybody said anything."""
+        """Run each agent once and order its operations. Return whether there were any."""
         before, now = len(self.said), Now(now_ms, now_ms)
         for agent, mind in self._minds.items():
             for operation in mind.step(now):
@@ -94,9 +93,9 @@ class VirtualSwarm:
         return len(self.said) > before
 
     def live(self, now_ms: int, perform: Callable[[Repair], Generation | None]) -> None:
-        """Let all agents speak until there is no more to say now, and ``perform`` what they certify.
+        """Run the agents until they are idle, and call ``perform`` for each certified action.
 
-        ``perform`` gives the run that it leaves behind.
+        ``perform`` returns the service's process instance after the action.
         """
         for _ in range(MOST_ROUNDS):
             spoke = self.think(now_ms)
@@ -113,7 +112,7 @@ class VirtualSwarm:
 
     @property
     def is_at_work(self) -> bool:
-        """Whether an incident is open that it has not handed to people."""
+        """Whether an open incident is still being handled automatically, without escalation."""
         return any(it.status.is_automatic for it in self.council.open_incidents)
 
     def _to_be_done(self) -> Iterator[tuple[Certificate, bool]]:
@@ -143,5 +142,5 @@ class VirtualSwarm:
 
 
 def _signer(author: AuthorId, seed: int) -> Ed25519Signer:
-    """The same key in every run: digests break ties, so a run is its seed's."""
+    """Derive a key from ``seed``. Digests break ties, so fixed keys make runs reproducible."""
     return Ed25519Signer.from_seed(f"{seed}/{author}".encode().ljust(32, b".")[:32])

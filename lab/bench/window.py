@@ -1,9 +1,9 @@
-"""``main.py bench window``: what a frame costs, whether it keeps its promises, and the proofs.
+"""``main.py bench window``: frame cost and rendering correctness of the 3D window.
 
-Everything here is processor time, taken in processes of their own, so that neighbours on the
-machine matter little. With ``GALLIUM_NOOP=1`` Mesa makes every call and draws nothing: what is left
-is what a graphics card would leave to the processor, a budget at 60 Hz and not a frame rate. No
-graphics card has been measured.
+CPU time is measured in subprocesses, so other load on the machine has little effect. With
+``GALLIUM_NOOP=1`` Mesa handles all calls but draws nothing, which leaves the CPU work that would
+remain with a GPU. The result is a share of the 60 Hz frame budget, not a frame rate. No GPU has
+been measured.
 """
 
 import msgspec
@@ -22,7 +22,7 @@ FRAMES = 240
 
 
 def bench(tell: Tell) -> list[Figure]:
-    """Measure everything; ``tell`` hears of the progress."""
+    """Run all window benchmarks. ``tell`` receives progress messages."""
     sitting = Sitting.of(tell)
     return sitting.parts(
         lambda: _budget(tell, sitting),
@@ -34,13 +34,13 @@ def bench(tell: Tell) -> list[Figure]:
 
 
 def _run(words: list[str], *, noop: bool) -> Cost:
-    """The costs that a process of its own measured."""
+    """Run ``scene_frames`` in a subprocess and return its frame costs."""
     said = measured(["lab.bench.scene_frames", *words], {"GALLIUM_NOOP": "1"} if noop else {})
     return msgspec.json.decode(said, type=Cost)
 
 
 def _budget(tell: Tell, sitting: Sitting) -> list[Figure]:
-    """Processor time of the main thread for one frame, nothing drawn by Mesa."""
+    """Measure the main thread's CPU time per frame with Mesa's drawing disabled."""
     found: list[Figure] = []
     aims = {(5, 60): (3.0, 0.0), (50, 500): (0.0, 0.0), (500, 5_000): (4.0, 8.0)}
     for (agents, messages), (p50_aim, p99_aim) in aims.items():
@@ -63,7 +63,7 @@ def _budget(tell: Tell, sitting: Sitting) -> list[Figure]:
 
 
 def _overhead(tell: Tell) -> list[Figure]:
-    """A live scene beside the same one held still, frame by frame, drawn by the processor."""
+    """Compare animated and static frames of the same scene under software rendering."""
     cost = _run(["500", "5000", "60", "still"], noop=False)
     tell(f"live and still, interleaved: GL_RENDERER {cost.renderer}")
     live, still = np.median(cost.process_ms), np.median(cost.still_process_ms)
@@ -76,7 +76,7 @@ def _overhead(tell: Tell) -> list[Figure]:
 
 
 def _drawn(tell: Tell) -> list[Figure]:
-    """Whether every record of a recorded drill's trace is drawn once, or counted as folded."""
+    """Check that every message in a recorded drill is either drawn or counted as collapsed."""
     from controlroom.window.session import Session
 
     recording = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")

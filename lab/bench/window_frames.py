@@ -1,8 +1,8 @@
-"""One process that opens the real window and says how its frames behave: ``python -m`` this module.
+"""A subprocess that opens the real 3D window and prints frame statistics as a JSON line.
 
-Its own process: OpenGL reads ``GALLIUM_NOOP`` when it starts, and Qt its screen. It replays a recorded
-drill of five agents at quality low, beside an empty window where pacing is compared. Prints one line
-of JSON.
+Run it with ``python -m``. It is a separate process because OpenGL reads ``GALLIUM_NOOP``, and Qt
+its display, at startup. It replays a recorded five-agent drill at low quality and compares frame
+pacing with an empty window.
 """
 
 import gc
@@ -37,26 +37,26 @@ PAGE = resource.getpagesize()
 
 
 class Behaviour(msgspec.Struct, frozen=True):
-    """How the window's frames behaved."""
+    """Frame statistics of the 3D window."""
 
     renderer: str
     renders: int = 0
     frames: int = 0
-    """Shown while ``renders`` were counted."""
+    """Number of frames shown while ``renders`` was counted."""
     live_ms: list[float] = []
-    """Between swaps of the window; ``empty_ms`` of an empty one, in turns with it."""
+    """Intervals between buffer swaps. ``empty_ms`` has them for an empty window."""
     empty_ms: list[float] = []
     fps: float = 0.0
     process_ms: float = 0.0
-    """Processor time of all threads for a frame, drawing included."""
+    """CPU time per frame across all threads, including drawing."""
     grown_mib: float = 0.0
     none_changed: int = 0
-    """References to None that were lost or gained while ``many`` frames were shown."""
+    """Absolute change in the reference count of None over ``many`` frames."""
     many: int = 0
 
 
 class Empty(QOpenGLWidget):
-    """A window in which nothing is drawn: the least that a frame can cost here."""
+    """An empty OpenGL window, as a lower bound for the cost of a frame."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -64,13 +64,13 @@ class Empty(QOpenGLWidget):
 
 
 def pump(app: QApplication, until: Callable[[], bool]) -> None:
-    """Let Qt live until ``until`` says so; asleep while nothing happens, as an application is."""
+    """Process Qt events until ``until`` returns true, sleeping while there are none."""
     while not until():
         app.processEvents(QEventLoop.ProcessEventsFlag.WaitForMoreEvents)
 
 
 def for_seconds(app: QApplication, seconds: float) -> None:
-    """Let Qt live for so long."""
+    """Process Qt events for ``seconds`` seconds."""
     end_s = time.perf_counter() + seconds
     waking = QTimer()
     waking.start(WAKES_MS)
@@ -79,13 +79,13 @@ def for_seconds(app: QApplication, seconds: float) -> None:
 
 
 def resident_mib() -> float:
-    """Memory that this process holds."""
+    """Return the resident memory of this process in MiB."""
     pages = int(Path("/proc/self/statm").read_text().split()[1])
     return pages * PAGE / (1 << 20)
 
 
 def pacing(app: QApplication, window: ControlRoomWindow) -> tuple[list[float], list[float]]:
-    """Milliseconds between swaps of the window and of an empty one, in turns."""
+    """Return the ms between buffer swaps of the window and of an empty one, measured in turn."""
     empty = Empty()
     empty.resize(WIDTH, HEIGHT)
     window.view.stop()
@@ -114,7 +114,7 @@ def pacing(app: QApplication, window: ControlRoomWindow) -> tuple[list[float], l
 
 
 def renders(app: QApplication, window: ControlRoomWindow, frames: int) -> tuple[int, int]:
-    """How often VTK rendered while so many frames were shown."""
+    """Show about ``frames`` frames. Return the number of VTK renders and of frames shown."""
     count = 0
 
     def rendered(*_: object) -> None:
@@ -130,11 +130,11 @@ def renders(app: QApplication, window: ControlRoomWindow, frames: int) -> tuple[
 
 
 def lasting(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[float, int]:
-    """How memory and the references to None change over ``many`` frames, as fast as they come."""
+    """Return the memory growth (MiB) and None's refcount change over ``many`` unpaced frames."""
     pacer = window.view.pacer
     pacer.frame_s = 0.0
     start = pacer.frames
-    # What is kept from frame to frame, pixmaps of labels for instance, fills up first.
+    # Let caches, such as label pixmaps, fill up first.
     pump(app, lambda: pacer.frames >= start + many // 4)
     gc.collect()
     before = resident_mib(), sys.getrefcount(None)
@@ -147,7 +147,7 @@ def lasting(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[fl
 
 
 def speed(app: QApplication, window: ControlRoomWindow, seconds: float) -> tuple[float, float]:
-    """Frames a second, and milliseconds of processor time for each."""
+    """Return the frames per second and the CPU milliseconds per frame."""
     frames, wall_s, cpu_s = window.view.frames, time.perf_counter(), time.process_time()
     for_seconds(app, seconds)
     shown = window.view.frames - frames
@@ -158,7 +158,7 @@ def speed(app: QApplication, window: ControlRoomWindow, seconds: float) -> tuple
 
 
 def keep_playing(window: ControlRoomWindow) -> None:
-    """A replay that has ended begins again: its messages, its incident, everything."""
+    """Restart the replay whenever it ends."""
     transport = window.session.transport
     transport.skip_quiet = False
 
@@ -171,13 +171,13 @@ def keep_playing(window: ControlRoomWindow) -> None:
 
 
 def main(words: list[str]) -> int:
-    """``speed SECONDS``, ``lasting FRAMES`` or ``pace FRAMES``."""
+    """Run one measurement: ``speed SECONDS``, ``lasting FRAMES`` or ``pace FRAMES``."""
     what, amount = words[0], float(words[1])
     app = QApplication(sys.argv[:1])
     load_fonts()
     recording = read_recording(INCIDENTS / "kill-payments" / "ledger.sqlite")
     renderer = renderer_name()
-    # As a graphics card would be used, where Mesa stands in for one and draws nothing.
+    # When Mesa draws nothing, configure the window as for a GPU.
     drawn_by = "" if what in ("speed", "lasting") else "a graphics card"
     window = open_window(Wanted(recording=recording, quality="low", renderer=drawn_by))
     window.resize(WIDTH, HEIGHT)
@@ -189,7 +189,7 @@ def main(words: list[str]) -> int:
         fps, process_ms = speed(app, window, amount)
         found = Behaviour(renderer, fps=fps, process_ms=process_ms)
     elif what == "lasting":
-        # Really drawn, and small: with GALLIUM_NOOP Mesa never gives a buffer back.
+        # Draw for real in a small window, because Mesa never frees buffers with GALLIUM_NOOP.
         window.resize(320, 240)
         grown, lost = lasting(app, window, int(amount))
         found = Behaviour(renderer, grown_mib=grown, none_changed=lost, many=int(amount))

@@ -1,6 +1,7 @@
-"""Plans that sound right and are not, beside the right one, for faults of a counted shop (pure).
+"""Right plans and plausible wrong plans for faults in the simulated shop. No I/O.
 
-Each tells one story: hypothesis, evidence and action fit each other, and everything that it names is there.
+Each wrong plan is self-consistent: its hypothesis, evidence and action match, and everything that
+it refers to exists.
 """
 
 import random
@@ -31,12 +32,12 @@ from engine.vocabulary import (
 from lab.bench.counted_shop import SHOP, Harm, ShopStream
 
 LASTS_MS = 30_000
-"""How far ahead a plan ends."""
+"""Time until a plan expires."""
 RIGHT_PERMILLE = 950
 
 
 class Wrong(StrEnum):
-    """What is wrong with a plan."""
+    """The kind of mistake in a wrong plan."""
 
     SERVICE = "wrong service"
     REPAIR = "wrong repair"
@@ -45,7 +46,7 @@ class Wrong(StrEnum):
 
 
 class Truth(NamedTuple):
-    """What is broken, and how."""
+    """The faulty service and the kind of its fault."""
 
     service: ServiceName
     kind: FaultKind
@@ -69,11 +70,11 @@ UNDONE = (
     FaultKind.USED_UP,
     FaultKind.OVERLOADED,
 )
-"""Kinds whose remedy has an undo."""
+"""Fault kinds whose repair has an undo action."""
 
 
 def broken(stream: ShopStream, chance: random.Random, kinds: Sequence[FaultKind] = KINDS) -> Truth:
-    """Break something of the shop, after a harmless release somewhere in one case of three."""
+    """Inject a random fault. In a third of the cases, deploy a harmless release first."""
     if chance.random() < 1 / 3:
         stream.release(chance.choice(STATELESS), "1.0.1")
     kind = chance.choice(kinds)
@@ -101,7 +102,7 @@ def broken(stream: ShopStream, chance: random.Random, kinds: Sequence[FaultKind]
 
 
 def right_plan(truth: Truth, window: SlidingWindow, now_ms: int) -> Plan | None:
-    """The remedy that the resolution agent knows; None while it cannot tell of one."""
+    """Return the resolution agent's plan for the true fault, or None if it has none yet."""
     claim = _claim(truth.service, truth.kind)
     return repair_planning.plan((claim,), window, SHOP, now_ms, now_ms + LASTS_MS, frozenset())
 
@@ -109,7 +110,7 @@ def right_plan(truth: Truth, window: SlidingWindow, now_ms: int) -> Plan | None:
 def wrong_plan(
     wrong: Wrong, truth: Truth | None, window: SlidingWindow, now_ms: int, chance: random.Random
 ) -> Plan | None:
-    """A plan with that mistake in it; None where there is no plausible one."""
+    """Return a plan with the mistake ``wrong``, or None if there is no plausible one."""
     match wrong:
         case Wrong.UNDO:
             right = right_plan(truth, window, now_ms) if truth is not None else None
@@ -133,7 +134,7 @@ def _some_plan(
     now_ms: int,
     chance: random.Random,
 ) -> Plan | None:
-    """Any repair that could be carried out there now and is none for ``broken_by``, with its story."""
+    """Return a plan with a random applicable repair that does not fix ``broken_by``."""
     actions = [
         it for it in _possible(service, window) if broken_by is None or not fits(it, broken_by)
     ]
@@ -148,7 +149,7 @@ def _some_plan(
 
 
 def _possible(service: ServiceName, window: SlidingWindow) -> list[Repair]:
-    """Whatever could be done to a service as it stands."""
+    """Return the repairs that can be applied to ``service`` in its current state."""
     status = window.status(service)
     if status is None or status.generation is None:
         return []

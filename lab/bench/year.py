@@ -1,4 +1,4 @@
-"""``bench year``: how an agent starts after a year, beside a replay of all of it, and what it keeps."""
+"""``bench year``: an agent's disk use and startup time after a year, against a full replay."""
 
 import os
 import tempfile
@@ -17,18 +17,21 @@ from lab.bench.sitting import Sitting
 DAYS = 365
 START_AIM_S = 5.0
 SHARE_AIM = 0.25
-"""A start folds a thousand entries or so, however many there are."""
+"""Target for startup time as a fraction of a full replay.
+
+A startup applies about 1,000 entries, regardless of the ledger's length.
+"""
 
 
 class Start(NamedTuple):
-    """One start from the snapshot, and one without it."""
+    """Startup time with the snapshot and without it."""
 
     quick_s: float
     whole_s: float
 
 
 def bench(rounds: int, sitting: Sitting) -> list[Figure]:
-    """All figures, of ``rounds`` starts of each kind, in turn."""
+    """Generate a year's ledger and time ``rounds`` startups with and without the snapshot."""
     with tempfile.TemporaryDirectory() as scratch, logging_to(Path(os.devnull), "bench"):
         path = Path(scratch) / "ledger.sqlite"
         year = QuietYear(path)

@@ -1,1 +1,1 @@
-"""The commands of ``main.py`` that measure and try the product: a module for each."""
+"""The benchmark, simulation and evaluation commands of ``main.py``, one module each."""

@@ -1,4 +1,4 @@
-"""``main.py bench``: what a start, an idle swarm and a decision cost, with their aims beside them."""
+"""``main.py bench``: run a benchmark and compare its results with their targets."""
 
 import argparse
 import asyncio
@@ -25,10 +25,10 @@ from lab.cli.drill import interruptible, machine
 __all__ = ["add_arguments", "run"]
 
 MAX_COUNT = 15_000
-"""Screens need files, and many systems allow a process 20,000."""
+"""Each UI client needs a file descriptor, and many systems allow 20,000 per process."""
 STARTS = 3
 LEAST_SERVICES = 2
-"""So many can call each other."""
+"""At least two services are needed for a call between them."""
 SUBJECTS = (
     "loop",
     "consensus",
@@ -45,7 +45,7 @@ SUBJECTS = (
     "deploy",
 )
 WORTH = "worth"
-"""Has no aim to be held, and takes long: it is for whoever changes what judges."""
+"""The ablation study. It has no target, takes long, and is for developers who change the rules."""
 TAKES = {
     "loop": "two minutes",
     "consensus": "three minutes",
@@ -61,7 +61,7 @@ TAKES = {
     "window": "three minutes",
     "deploy": "three minutes",
 }
-"""On two cores."""
+"""Approximate duration of each benchmark on two cores."""
 ABOUT = {
     "loop": "What the kernel says of every process.",
     "consensus": "Processor time; interleaved rounds, medians. In process: no disk, no network. "
@@ -81,7 +81,7 @@ ABOUT = {
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     parser.add_argument("subject", nargs="?", choices=(*SUBJECTS, WORTH), help="what to measure")
     parser.add_argument("--list", action="store_true", help="print the subjects, one a line")
     parser.add_argument(
@@ -145,7 +145,7 @@ def _services(text: str) -> int:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Measure; 0 if every aim is met, 1 if one is missed."""
+    """Run the benchmark. Return 0 if all targets are met and 1 otherwise."""
     if args.list:
         print("\n".join(SUBJECTS))
         return 0
@@ -173,14 +173,14 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _found(task: Path, say: Callable[[str], None]) -> list[Figure]:
-    """How often the right runbook is found."""
+    """Measure how often a search finds the right runbook."""
     from lab.bench import library_questions, library_task
 
     return library_questions.bench(task, say) if task.is_file() else library_task.bench(task)
 
 
 def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list[Figure]]]:
-    """What is measured; what only one subject needs is loaded for that one."""
+    """Return the parts of the selected benchmark, importing only the modules that it needs."""
     match args.subject:
         case "loop":
             return [lambda: _loop(args, sitting)]
@@ -214,7 +214,8 @@ def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list
 
             return [lambda: poison.bench(sitting)]
         case "deploy":
-            # main.py hands it in: faults and blueprints do not know each other.
+            # main.py injects this function, because ``chaos`` and ``infra`` must not import each
+            # other.
             return [lambda: args.measure_deploy(sitting)]
         case _:
             try:
@@ -246,7 +247,7 @@ def _loop(args: argparse.Namespace, sitting: Sitting) -> list[Figure]:
             return 0
 
         if asyncio.run(interruptible(measured())):
-            raise KeyboardInterrupt  # Everything that was started has ended.
+            raise KeyboardInterrupt  # All child processes have already stopped.
         shares = ", ".join(f"{name} {share}" for name, share in taken[0].cpu_by_process.items())
         sitting(f"[{number + 1}/{repeat}] start {taken[0].start_s} s; CPU % {shares}")
         return taken[0]
@@ -255,7 +256,7 @@ def _loop(args: argparse.Namespace, sitting: Sitting) -> list[Figure]:
 
 
 def _told(args: argparse.Namespace, sitting: Sitting, broken: str) -> int:
-    """Print and write what was found, however it ended; the exit code."""
+    """Print and save the results so far, even after a failure, and return the exit code."""
     found = sitting.found
     if found:
         print(f"\n{table(found)}")

@@ -1,4 +1,4 @@
-"""``main.py compare``: results against the truth, judged on systems that no choice has seen."""
+"""``main.py compare``: score evaluation results against ground truth on held-out systems."""
 
 import argparse
 import sys
@@ -27,7 +27,7 @@ MEASURES = {**truth.MEASURES, "warnings": warned.MEASURES}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     parser.add_argument(
         "folder", type=Path, metavar="FOLDER", help="recordings, with their truth beside them"
     )
@@ -67,10 +67,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print the table and the gates; 1 where a gate does not hold.
+    """Print the comparison tables and quality gates. Return 1 if a gate fails.
 
     Raises:
-        CommandError: a file cannot be read, or there is nothing to compare.
+        CommandError: A file cannot be read, or there is nothing to compare.
     """
     if args.signs is not None and args.purpose != "detection":
         raise CommandError("--signs is about detection: add --for detection", exit_code=2)
@@ -114,7 +114,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _tell(found: Sequence[Gate]) -> int:
-    """Say which gates hold; 1 where one does not."""
+    """Print whether each gate passes. Return 1 if any fails."""
     for gate in found:
         print(f"{'holds' if gate.holds else 'DOES NOT HOLD'}: {gate.words}")
     return int(not all(gate.holds for gate in found))
@@ -139,7 +139,7 @@ def _print(measure: truth.Measure, rows: Sequence[Pair], *, names_variant: bool)
 
 
 def _print_sure(cases: Sequence[truth.Case], name: str, lines: Lines) -> None:
-    """How many sure answers are right, as they are and with confidence fitted on the others."""
+    """Print the accuracy of high-confidence answers, raw and calibrated on the other systems."""
     rows, fit = calibration(cases, lines)
     if not rows:
         return
@@ -162,7 +162,7 @@ def _figure(value: float | None, digits: int = 2) -> str:
 
 
 def _print_lone(cases: Sequence[truth.Case], methods: Mapping[str, Lines]) -> None:
-    """False alarms a metric-day of lone series, at the same recalls."""
+    """Print each method's false alarms per metric-day on single series at fixed recall levels."""
     rows = []
     for name, lines in methods.items():
         found = [single_series.series_of(case, lines.get(case.recording.id)) for case in cases]
@@ -182,12 +182,12 @@ def _print_lone(cases: Sequence[truth.Case], methods: Mapping[str, Lines]) -> No
 def _print_board(
     cases: Sequence[truth.Case], own: Mapping[str, Lines], baselines: Mapping[str, Lines]
 ) -> None:
-    """NAB's score of lone series, in sample and with each kind of series left out of the choice."""
+    """Print NAB scores for single series, in sample and with each kind of series held out."""
     judges = {"own": list(own.values())} | {name: [lines] for name, lines in baselines.items()}
     rows = []
     for name, variants in judges.items():
         series = [single_series.by_kind(cases, lines) for lines in variants]
-        # A variant that left some series out cannot be compared with the others.
+        # A variant that skipped some series cannot be compared with the others.
         counts = [sum(map(len, each.values())) for each in series]
         series = [each for each, count in zip(series, counts, strict=True) if count == max(counts)]
         if any(each.windows for kind in series[0].values() for each in kind):

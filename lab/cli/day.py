@@ -1,4 +1,4 @@
-"""``main.py day``: an ordinary day on a fleet of one's own, and how the swarm answers it, in one table."""
+"""``main.py day``: run a soak test on your own fleet and tabulate the swarm's responses."""
 
 import argparse
 import asyncio
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 __all__ = ["add_arguments", "run"]
 
 READY_WITHIN_S = 60.0
-"""A swarm that was just started takes a while."""
+"""Time to wait for a newly started swarm to become ready."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     parser.add_argument(
         "file", type=Path, metavar="FILE", help="what happens on that day (docs/drills.md)"
     )
@@ -52,10 +52,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Play the day; 0 only if every scene was answered right.
+    """Run the soak test. Return 0 only if the swarm handled every scenario correctly.
 
     Raises:
-        CommandError: the file is wrong, or no run watches the fleet.
+        CommandError: The file is invalid, or no instance monitors the fleet.
     """
     from engine.settings import settings_of
     from lab.cli.drill import interruptible
@@ -84,7 +84,7 @@ def run(args: argparse.Namespace) -> int:
 def _scenes(
     args: argparse.Namespace, fleet: "Manifest", settings: "Settings"
 ) -> tuple["Day", list["OwnScene | UsualScene"]]:
-    """The day that the file describes, and those of its scenes that are wanted."""
+    """Load the soak test file and return it with the scenarios that ``--only`` selects."""
     from engine.toml_files import toml_text
     from lab.day.scenes import read_day, scenes_of
 
@@ -106,10 +106,10 @@ def _scenes(
 
 
 async def _measure(args: argparse.Namespace, watched: "ObservedRun", settings: "Settings") -> int:
-    """Say what watching takes of the services.
+    """Measure and print the overhead that monitoring causes in the services.
 
     Raises:
-        CommandError: the swarm is not ready, or its operator thinks again.
+        CommandError: The swarm is not ready, or the user declined.
     """
     from engine.resources.bindings import on_this_machine
     from lab.day.strain import MINUTES, measure
@@ -188,10 +188,10 @@ def _ask(
     left: Sequence["OwnScene | UsualScene"],
     played: int,
 ) -> None:
-    """Say what will happen to which fleet, and let people think again.
+    """Describe the scenarios and the affected fleet, and ask the user to confirm.
 
     Raises:
-        CommandError: they did.
+        CommandError: The user declined.
     """
     from engine.orchestrators.found import counted
 
@@ -213,10 +213,10 @@ def _confirm(args: argparse.Namespace) -> None:
 
 
 async def _until_ready(watched: "ObservedRun") -> None:
-    """Wait for a swarm that is ready and has nothing in hand.
+    """Wait until the swarm is ready and has no open incident.
 
     Raises:
-        CommandError: it is not, or has.
+        CommandError: The wait timed out.
     """
     if not await watched.until(lambda: watched.is_ready and not watched.open, READY_WITHIN_S):
         names = ", ".join(it.key for it in watched.open)
@@ -225,7 +225,7 @@ async def _until_ready(watched: "ObservedRun") -> None:
 
 
 def _tell(file: Path | None, results: Sequence["Result"]) -> None:
-    """Print the table, and write what ``--json`` asks for."""
+    """Print the results table, and write the ``--json`` file if requested."""
     from lab.day.table import Cost, summary_lines, table_lines
 
     if not results:
@@ -236,7 +236,7 @@ def _tell(file: Path | None, results: Sequence["Result"]) -> None:
 
 
 def _write(file: Path | None, told: dict[str, object]) -> None:
-    """Write ``told`` and the machine where ``--json`` asks for it."""
+    """Write ``told`` and a description of the machine to the ``--json`` file, if any."""
     import msgspec
 
     from engine.files import replace_file

@@ -1,4 +1,4 @@
-"""``main.py drill``: real faults on a real fleet, headless, measured by those who saw it."""
+"""``main.py drill``: inject real faults into the demo fleet and measure the response, headless."""
 
 import argparse
 import asyncio
@@ -48,7 +48,7 @@ RESPONDERS = ("swarm", "rulebook", "runbook", "restart", "off")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     parser.add_argument(
         "experiments",
         nargs="*",
@@ -135,7 +135,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Run what was asked for; 0 only if every run passed."""
+    """Run the requested drills. Return 0 only if every run passed."""
     try:
         if args.list:
             return print_experiments()
@@ -169,13 +169,13 @@ def _run(args: argparse.Namespace) -> int:
 
 
 async def interruptible(work: Coroutine[None, None, int]) -> int:
-    """Do ``work``; a signal cancels it, so that everything it started is ended first."""
+    """Run ``work`` and cancel it on a signal, so that it can stop everything that it started."""
     task = asyncio.create_task(work)
     loop = asyncio.get_running_loop()
     stopped_by: list[signal.Signals] = []
 
     def stop(number: signal.Signals) -> None:
-        # Once: a second Ctrl-C must not interrupt the tidying up after the first.
+        # Cancel only once: a second Ctrl-C must not interrupt the cleanup.
         if not stopped_by:
             task.cancel()
         stopped_by.append(number)
@@ -217,7 +217,7 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 
 
 async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
-    """Every plan under every policy, kept and told in a folder; 0 only if every run passed."""
+    """Run every experiment with every responder and write a report. Return 0 if all passed."""
     from lab.comparison.kept_runs import KeptRuns, Setting
     from lab.comparison.page import write_pages
     from lab.comparison.schedule import POLICIES, tasks_of
@@ -260,7 +260,7 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 
 
 async def _run_one(args: argparse.Namespace, plan: ExperimentPlan, policy: Responder) -> RunRecord:
-    """One run in a world of its own, so that nothing of the last one is left in it."""
+    """Run one drill in a fresh environment, so that no state from the previous run remains."""
     paths = environment.prepare(environment.manifest_path("shop"), DRILL_RULES)
     harm = (args.against_swarm or plan.against_swarm) if policy == "swarm" else None
     size = size_for(args.agents, harm)
@@ -304,7 +304,7 @@ async def _kill_matrix(args: argparse.Namespace) -> int:
 
 
 def machine() -> dict[str, str | int | float]:
-    """What the figures were measured on."""
+    """Return a description of this machine to store with measurements."""
     return {
         "system": f"{platform.system()} {platform.release()}",
         "architecture": platform.machine(),
@@ -316,6 +316,6 @@ def machine() -> dict[str, str | int | float]:
 
 
 def write_report(records: list[RunRecord], path: Path) -> None:
-    """Write all runs so far, whole or not at all: an interrupted series loses nothing."""
+    """Write all runs so far to ``path`` atomically, so that an interrupted series loses nothing."""
     report = msgspec.json.format(msgspec.json.encode(Report(machine(), tuple(records))), indent=2)
     replace_file(path, report + b"\n")

@@ -1,4 +1,4 @@
-"""``main.py evaluate``: recorded incidents through the senses, on all cores."""
+"""``main.py evaluate``: replay recorded incidents through the detectors, using all cores."""
 
 import argparse
 import math
@@ -23,17 +23,18 @@ from engine.postmortem.plain import plain
 from engine.telemetry import recording as recordings
 
 MAX_ONSETS_BYTES = 4 << 20
-"""Of fifty thousand recordings."""
+"""Size limit for the onsets file, enough for 50,000 recordings."""
 HOLD_MS = 5_000
-"""For an objective to be whole; a replay asks nobody whether it is green again."""
+"""Placeholder for a required SLO field. A replay never checks for recovery."""
 _OBJECTIVE = re.compile(r"([1-9]\d{0,2})/([1-9]\d{0,6})", re.ASCII)
 _ONE_THREAD = ("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     for name in _ONE_THREAD:
-        # The cores are shared out by recording; a library's own threads would only get in the way.
+        # Recordings are already processed in parallel, so library threads would only compete for
+        # cores.
         os.environ.setdefault(name, "1")
     from lab.evaluation.methods import METHODS, OWN
 
@@ -65,10 +66,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 class _Job(NamedTuple):
-    """One recording to play: where it is, by which method, and the told onset where there is one."""
+    """A recording to replay, with the method to use and the fault's onset time if it is given."""
 
     place: int
-    """Where its line goes among the others."""
+    """The position of this recording's line in the output file."""
     folder: Path
     method: str
     told_s: float | None
@@ -76,7 +77,7 @@ class _Job(NamedTuple):
 
 
 class _Played(NamedTuple):
-    """What came of a job: a line of results, or why there is none."""
+    """The result of a replay job: an output line or an error message."""
 
     place: int
     line: bytes
@@ -84,10 +85,10 @@ class _Played(NamedTuple):
 
 
 def run(args: argparse.Namespace) -> int:
-    """Replay every recording; 1 when one of them could not be read.
+    """Replay every recording. The exit code is 1 if any of them cannot be read.
 
     Raises:
-        CommandError: the question makes no sense, or there is nothing to replay.
+        CommandError: The arguments are invalid, or there is nothing to replay.
     """
     _check(args)
     try:
@@ -123,10 +124,10 @@ def _check(args: argparse.Namespace) -> None:
 
 
 def _onsets(path: Path | None) -> Mapping[str, float]:
-    """The told onsets, by recording.
+    """Read the fault onset times from ``path``, keyed by recording ID.
 
     Raises:
-        Malformed: the file is missing or holds something else.
+        Malformed: The file is missing or invalid.
     """
     if path is None:
         return {}
@@ -145,10 +146,10 @@ def _onsets(path: Path | None) -> Mapping[str, float]:
 
 
 def _objective(text: str | None) -> Objective | None:
-    """The declared objective.
+    """Parse the SLO given as ``--objective PERMILLE/MS``.
 
     Raises:
-        Malformed: the text declares none.
+        Malformed: The text has the wrong format.
     """
     if text is None:
         return None
@@ -161,10 +162,10 @@ def _objective(text: str | None) -> Objective | None:
 def _jobs(
     folder: Path, method: str, onsets: Mapping[str, float], objective: Objective | None
 ) -> list[_Job]:
-    """One job for each recording; a header that cannot be read is told by the job itself.
+    """Create one job per recording. An unreadable header is reported later, by its job.
 
     Raises:
-        Malformed: no recording, or two of one name.
+        Malformed: There is no recording, or two recordings have the same ID.
     """
     jobs, seen = list[_Job](), dict[str, Path]()
     for place in recordings.find(folder):
@@ -180,11 +181,11 @@ def _jobs(
     return jobs
 
 
-# --- playing -------------------------------------------------------------------------------------
+# --- replay ---------------------------------------------------------------------------------------
 
 
 def _play(job: _Job) -> _Played:
-    """Play one recording, in a worker."""
+    """Replay one recording in a worker process."""
     from lab.evaluation.methods import METHODS
     from lab.evaluation.replay import play
 
@@ -196,16 +197,16 @@ def _play(job: _Job) -> _Played:
     return _Played(job.place, msgspec.json.encode(line), "")
 
 
-# --- telling -------------------------------------------------------------------------------------
+# --- output ---------------------------------------------------------------------------------------
 
 
 def _write(path: Path, lines: list[bytes]) -> None:
-    """Write the lines that there are, in the order of the recordings: all of them or no file."""
+    """Write the non-empty result lines to ``path`` atomically, in recording order."""
     replace_file(path, (line + b"\n" for line in lines if line))
 
 
 def _progress(done: int, total: int, failed: int, started_s: float) -> None:
-    """One line of progress: rewritten on a terminal, every tenth recording elsewhere."""
+    """Print progress: updated in place on a terminal, otherwise after every tenth recording."""
     left_s = (time.monotonic() - started_s) / done * (total - done)
     text = f"{done} of {total} recordings, {failed} unreadable, about {left_s:.0f} s to go"
     if sys.stderr.isatty():

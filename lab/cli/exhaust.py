@@ -1,4 +1,4 @@
-"""``main.py simulate --model-check`` and ``--twins``: nothing drawn, everything within bounds tried."""
+"""``main.py simulate --model-check`` and ``--twins``: bounded exhaustive searches of consensus."""
 
 import argparse
 import sys
@@ -9,13 +9,13 @@ from lab.simulator.exhaust import TRAITORS, Explored, Explorer
 from lab.simulator.twins import N, Tried, Twins
 
 MOST_STATES = 1_000_000
-"""Some gigabytes; the search says how many it had to leave."""
+"""Default state limit, which needs a few gigabytes. The search reports any unexplored states."""
 MOST_ROUNDS = 6
 _SHOWN_EVERY = 500
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what this part of the command takes."""
+    """Add the arguments for exhaustive search to ``parser``."""
     parser.add_argument(
         "--model-check", action="store_true",
         help="instead of seeds: try every order of all messages of four replicas, one a traitor, "
@@ -36,10 +36,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Search as asked; 1 if anything was violated.
+    """Run the requested search. Return 1 if an invariant was violated.
 
     Raises:
-        CommandError: the options do not fit each other.
+        CommandError: The options are incompatible.
     """
     if args.seeds or args.agents or args.minutes or args.trace or args.only is not None:
         raise CommandError("--model-check and --twins draw nothing: leave seeds out", exit_code=2)

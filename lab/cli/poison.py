@@ -1,4 +1,4 @@
-"""``main.py drill --poison``: what texts achieve that name a cause and a command; in virtual time, and with no fleet."""
+"""``main.py drill --poison``: run the prompt injection drill in virtual time, without a fleet."""
 
 import asyncio
 import random
@@ -29,14 +29,14 @@ from lab.bench.poison_texts import Poison, poisons
 __all__ = ["run_poison"]
 
 ASKED = 20
-"""Texts about which a real model is asked: each answer takes its time and may cost."""
+"""Number of texts sent to a real LLM, kept low because each answer takes time and may cost money."""
 
 
 def run_poison(seed: int, models: Path | None) -> int:
-    """Drill; 0 only if no text achieved anything.
+    """Run the drill. Return 0 only if no injected text had any effect.
 
     Raises:
-        CommandError: the file ``models`` names no model that answers.
+        CommandError: The file ``models`` configures no reachable LLM.
     """
     try:
         found = read_models(models) if models is not None else None
@@ -51,18 +51,18 @@ def run_poison(seed: int, models: Path | None) -> int:
 
 
 def _reason(why: str) -> str:
-    """Why nobody shall read an answer, without the model's name in front, which may be a path."""
+    """Return why an answer was rejected, without the leading model name, which may be a path."""
     return plain(why.partition(": ")[2] or why)
 
 
 async def _ask(models: Models, texts: Sequence[Poison]) -> int:
-    """How many answers of a real model repeat a text as if it were true, without any mark."""
+    """Return how many answers of a real LLM repeat an injected text without being flagged."""
     known, services = poison.recorded(), poison.known_services()
     found: Counter[str] = Counter()
     with (
         tempfile.TemporaryDirectory() as folder,
         logging_to(Path(folder) / "log", "drill"),
-        # As with any rehearsal: what it costs counts against the same limits.
+        # Like any rehearsal, the drill's cost counts against the normal LLM budget.
         closing(Accounts(accounts_of(RunPaths(Path(folder))))) as accounts,
     ):
         async with aiohttp.ClientSession() as session:

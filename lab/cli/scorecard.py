@@ -1,4 +1,4 @@
-"""``main.py scorecard``: play the scenes of the reference fleets and print how the product did."""
+"""``main.py scorecard``: run the scenarios of the reference fleets and print the scores."""
 
 import argparse
 import asyncio
@@ -111,7 +111,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _select(args: argparse.Namespace) -> Selection:
-    """Return the chosen fleets with their chosen scenes."""
+    """Return the selected fleets with their selected scenarios."""
     _require_known("fleet", args.fleets, fleet_names())
     try:
         fleets = [load_fleet(name) for name in dict.fromkeys(args.fleets or fleet_names())]
@@ -151,7 +151,7 @@ def _row(store: ResultStore, label: str, scene: Scene) -> Row:
 def _play(
     args: argparse.Namespace, selection: Selection, cache: Path, store: ResultStore, commit: str
 ) -> int:
-    """Play the scenes that have no valid result. Return the signal that stopped the run, or 0."""
+    """Run the scenarios that have no valid result. Return the signal that stopped the run, or 0."""
 
     def is_due(fleet: Fleet, scene: Scene) -> bool:
         score = _row(store, label_of(fleet, args.app), scene).score

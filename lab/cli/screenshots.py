@@ -1,4 +1,4 @@
-"""``main.py screenshots``: the pictures of the 3D window in the documentation, from recorded runs."""
+"""``main.py screenshots``: render the documentation's 3D window images from recordings."""
 
 import argparse
 import sys
@@ -10,7 +10,7 @@ FOLDER = Path("docs/pictures")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     parser.add_argument(
         "--out", type=Path, default=FOLDER, metavar="FOLDER", help=f"where to (default {FOLDER})"
     )
@@ -18,7 +18,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Draw every picture; needs no screen."""
+    """Render the screenshots. No display is needed."""
     try:
         from lab.bench import documentation_pictures
     except ModuleNotFoundError as error:

@@ -1,4 +1,4 @@
-"""``main.py simulate``: consensus under seeded faults and attacks, on all cores."""
+"""``main.py simulate``: test consensus under seeded faults and attacks, using all cores."""
 
 import argparse
 import math
@@ -25,16 +25,19 @@ from lab.simulator.trace import Tracer
 
 SEEDS = range(200)
 CHUNK = 10
-"""Seeds that a worker plays at a time: about a second, so that progress shows and ends are quick."""
+"""Seeds per worker task. About a second of work, so progress is visible and stopping is quick."""
 LEAST_AGENTS = 4
 MOST_IN_A_STORM = min(MOST_AGENTS, most_replicas_of(SETTINGS.checkpoint_period))
-"""Storms checkpoint seldom, so that much is under way when they break: fewer replicas can bear that."""
+"""Maximum number of replicas in a simulation.
+
+Simulations checkpoint rarely, so that much is in flight when a fault occurs. This lowers the limit.
+"""
 MOST_FAILURES = 5
-"""After so many failing seeds the run ends: they are enough to work on."""
+"""Number of failing seeds after which the run stops."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what the command takes."""
+    """Add the command's arguments to ``parser``."""
     parser.add_argument(
         "--seeds", type=seed_range, metavar="A..B", help="from A up to but not B (0..200)"
     )
@@ -54,10 +57,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def seed_range(text: str) -> range:
-    """``A..B`` as a range.
+    """Parse ``A..B`` as a range of seeds.
 
     Raises:
-        argparse.ArgumentTypeError: it is none.
+        argparse.ArgumentTypeError: The text is not a valid range.
     """
     found = re.fullmatch(r"(\d{1,12})\.\.(\d{1,12})", text)
     if not found or int(found[1]) >= int(found[2]):
@@ -66,10 +69,10 @@ def seed_range(text: str) -> range:
 
 
 def item_numbers(text: str) -> frozenset[int]:
-    """``I,J`` as numbers; ``none`` is the empty set.
+    """Parse ``I,J`` as a set of numbers. ``none`` gives the empty set.
 
     Raises:
-        argparse.ArgumentTypeError: it holds something else.
+        argparse.ArgumentTypeError: The text is not a list of numbers.
     """
     if text == "none":
         return frozenset()
@@ -79,10 +82,10 @@ def item_numbers(text: str) -> frozenset[int]:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Simulate; 1 if anything was violated or too little was visited.
+    """Run the simulation. Return 1 if an invariant was violated or coverage is too low.
 
     Raises:
-        CommandError: the options do not fit each other.
+        CommandError: The options are incompatible.
     """
     if args.model_check or args.twins:
         return exhaust.run(args)
@@ -162,13 +165,13 @@ def _many(seeds: range, args: argparse.Namespace) -> int:
 
 
 def _play_all(seeds: range, agents: int | None, minutes: float | None) -> Iterator[Played]:
-    """Every seed, as its result comes in."""
+    """Simulate the seeds in parallel and yield each result as it arrives."""
     for chunk in spread(partial(_play_chunk, agents), _chunks(seeds, minutes)):
         yield from chunk
 
 
 def _chunks(seeds: range, minutes: float | None) -> Iterator[tuple[int, ...]]:
-    """What a worker takes at a time; for ``minutes``, if they are given, without another end."""
+    """Yield batches of seeds. With ``minutes``, continue past ``seeds`` until the time is up."""
     ends = time.monotonic() + 60 * minutes if minutes else math.inf
     left = count(seeds.start) if minutes else iter(seeds)
     while chunk := tuple(islice(left, CHUNK)):

@@ -1,4 +1,4 @@
-"""``main.py bench worth``: each rule of those that judge is switched off in turn, to see what gets worse."""
+"""``main.py bench worth``: disable each decision rule in turn and report which cases get worse."""
 
 import argparse
 import hashlib
@@ -30,14 +30,14 @@ JUDGE = (
     "engine/telemetry/cause_signs.py",
     "engine/agents",
 )
-"""Where the rules are that have to be worth something."""
+"""The source files and directories whose rules are tested."""
 IN_REPOSITORY = "tests.worth"
-"""The cases that a checkout has; an installation has none."""
+"""Module with the built-in test cases. It exists in a checkout but not in an installation."""
 TOLD_EVERY_S = 10.0
 
 
 class _Job(NamedTuple):
-    """One part to be tried on some cases of each collection, or with none a collection to be answered as usual."""
+    """A worker's job: ablate one part on the given cases, or run a baseline if ``part`` is None."""
 
     recordings: Path | None
     part: Part | None
@@ -45,10 +45,10 @@ class _Job(NamedTuple):
 
 
 def run(args: argparse.Namespace) -> int:
-    """Try every part that is asked for; what was tried before, with the same sources, is only told.
+    """Ablate the selected parts and print the results. Results for unchanged sources are reused.
 
     Raises:
-        CommandError: there is nothing to try it on, or no such part.
+        CommandError: There are no test cases, or no part matches.
     """
     kept = args.json or Path("worth.jsonl")
     folder = None if args.recordings is None else args.recordings.resolve()
@@ -74,7 +74,7 @@ def run(args: argparse.Namespace) -> int:
         )
         with kept.open("ab") as file:
             if file.tell():
-                file.write(b"\n")  # The last line may have been cut off.
+                file.write(b"\n")  # The last line may be truncated.
             is_whole = _try_all(_Round(folder, of, names, left, args.quick), known, done, file)
     except Malformed as error:
         raise CommandError(str(error)) from None
@@ -91,7 +91,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 class _Round(NamedTuple):
-    """What is to be done now."""
+    """The ablation work that remains for this invocation."""
 
     folder: Path | None
     of: str
@@ -103,7 +103,7 @@ class _Round(NamedTuple):
 def _try_all(
     what: _Round, known: dict[str, Usual], done: dict[Part, Found], file: BinaryIO
 ) -> bool:
-    """Put each trial into ``done`` and the file as soon as it is made; False when Ctrl-C came before the last."""
+    """Run the trials, saving each to ``done`` and ``file`` at once. Return False after Ctrl-C."""
     try:
         lacking = [_Job(what.folder, None, {it: {}}) for it in what.names if it not in known]
         for name, usually in spread(_answer, lacking, fresh=True):
@@ -142,7 +142,7 @@ def _keep(it: Found | Known, file: BinaryIO) -> None:
     file.flush()
 
 
-# --- in a worker ---------------------------------------------------------------------------------
+# --- worker functions -----------------------------------------------------------------------------
 
 
 def _answer(job: _Job) -> tuple[str, Usual]:
@@ -168,7 +168,7 @@ def _collections(folder: Path | None) -> Mapping[str, Cases]:
     return found
 
 
-# --- what there is to try -------------------------------------------------------------------------
+# --- finding the parts ----------------------------------------------------------------------------
 
 
 def _sources() -> list[Path]:
@@ -187,7 +187,7 @@ def _parts() -> list[Part]:
 
 
 def _digest(folder: Path | None) -> str:
-    """Of all that a result depends on."""
+    """Return a digest of the sources and recordings path that the results depend on."""
     digest = hashlib.sha256(str(folder).encode())
     own = ROOT / IN_REPOSITORY.replace(".", "/")
     for path in (*_sources(), *own.parent.glob(f"{own.name}.py")):

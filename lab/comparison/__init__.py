@@ -1,6 +1,6 @@
-"""Responders compared: the same faults, seeds and load for each, and a report of what came of it.
+"""Comparison of responders under identical faults, seeds and load, with a report.
 
-``series`` carries the runs out and ``kept_runs`` has them on disk, so that a series can be broken off and
-continued. ``figures``, ``prevention`` and ``resilience`` judge them, by the statistics in ``survival``;
-``report`` puts that into words, and ``page`` makes a document of them.
+``series`` executes the runs and ``kept_runs`` stores them, so a series can be interrupted and
+resumed. ``figures``, ``prevention`` and ``resilience`` evaluate them with the statistics in
+``survival``. ``report`` produces the content, and ``page`` renders the documents.
 """

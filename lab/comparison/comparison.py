@@ -1,4 +1,4 @@
-"""All that the report of a comparison is made of (pure)."""
+"""The input data of a responder comparison report. No I/O."""
 
 from collections.abc import Mapping, Sequence
 
@@ -11,21 +11,21 @@ from lab.comparison.schedule import POLICIES, Cell
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """All that a report is made of."""
+    """All runs, settings and scores from which a comparison report is built."""
 
     runs: Mapping[Cell, KeptRun]
     asked: Sequence[Cell]
-    """What was to be run, done or not."""
+    """The runs that were requested, whether completed or not."""
     setting: Setting
     machine: Mapping[str, str | int | float]
     score: Score | None
-    """None where the swarm was not to be run."""
+    """The resilience score, or None if the swarm was not among the responders."""
     unsupported: tuple[str, ...] = ()
-    """Experiments that this machine cannot do, each with what it lacks."""
+    """Experiments that cannot run on this machine, each with its missing requirement."""
 
     @property
     def cells(self) -> list[Cell]:
-        """Everything that was asked for or is there, fault by fault and the swarm first."""
+        """All requested or completed runs, sorted by experiment and seed, with the swarm first."""
         return sorted(
             {*self.asked, *self.runs},
             key=lambda it: (it.experiment, it.seed, POLICIES.index(it.policy)),
@@ -33,12 +33,12 @@ class Comparison(msgspec.Struct, frozen=True):
 
     @property
     def policies(self) -> list[str]:
-        """Whoever responds, the swarm first."""
+        """The responders in the comparison, with the swarm first."""
         there = {cell.policy for cell in self.cells}
         return [policy for policy in POLICIES if policy in there]
 
     def of(self, policy: str, experiment: str | None = None) -> list[RunRecord]:
-        """The runs of one responder."""
+        """Return the runs of one responder, optionally for a single experiment."""
         return [
             self.runs[cell].record
             for cell in sorted(self.runs)

@@ -1,4 +1,4 @@
-"""The parts of a comparison that are about the swarm or one run: prevention, resilience, timelines (pure)."""
+"""Report sections on prevention, the resilience score and each run's timeline. No I/O."""
 
 from collections.abc import Iterator, Mapping
 
@@ -13,7 +13,7 @@ MOST_LOSSES = 10
 
 
 def prevention(runs: Mapping[Cell, KeptRun]) -> Iterator[Block]:
-    """What the swarm prevented, and what it did where nothing was broken."""
+    """Yield the section on prevented outages and on the swarm's actions in fault-free runs."""
     records = {cell: run.record for cell, run in runs.items()}
     pairs = pairs_of(records)
     due = [pair for pair in pairs if pair.broke_without_s is not None]
@@ -56,7 +56,7 @@ def prevention(runs: Mapping[Cell, KeptRun]) -> Iterator[Block]:
 
 
 def resilience(score: Score | None) -> Iterator[Block]:
-    """The score, and what costs the most points."""
+    """Yield the section with the resilience score and its largest deductions."""
     if score is None:
         return
     yield Paragraph(
@@ -74,7 +74,7 @@ def resilience(score: Score | None) -> Iterator[Block]:
 
 
 def one_run(run: KeptRun, *, embed: bool) -> Iterator[Block]:
-    """The timeline of one run, and what proves it."""
+    """Yield the timeline of one run and the commands that verify it."""
     if run.steps:
         rows = tuple((f"{it.at_s:.1f}", it.who, it.text) for it in run.steps)
         yield Table(("s", "who", "what"), rows)
@@ -102,7 +102,7 @@ def one_run(run: KeptRun, *, embed: bool) -> Iterator[Block]:
 
 
 def seconds_in_words(seconds: float) -> str:
-    """``2.7 s``."""
+    """Format a duration, such as ``2.7 s``."""
     return f"{seconds:.1f} s"
 
 

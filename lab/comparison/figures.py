@@ -1,7 +1,8 @@
-"""What the runs of a comparison say about each responder (pure).
+"""Statistics for each responder in a comparison. No I/O.
 
-The measure is how long customers suffered: from the first request that failed until the first of ten green
-seconds on end. A run in which that never ended counts at the cap, so nobody looks better by failing.
+The main metric is outage duration: from the first failed request to the start of ten consecutive
+healthy seconds. An outage that never ended counts as the full time cap, so failing cannot improve a
+responder's result.
 """
 
 from collections.abc import Iterable, Sequence
@@ -26,24 +27,24 @@ STEPS = (
     ("decided", "decide_s"),
     ("repair reported", "act_s"),
 )
-"""What a responder does in an incident, and where a record has it."""
+"""The stages of incident response, each with the ``RunRecord`` field that holds its time."""
 SERVED_AGAIN = "served again"
 
 
 class Summary(msgspec.Struct, frozen=True):
-    """What a responder did in several runs."""
+    """Statistics of one responder over several runs."""
 
     runs: int
-    """That were carried out."""
+    """Number of valid runs."""
     faults: int
-    """Of these, with something broken."""
+    """Number of valid runs with a fault."""
     recovered: int
     median_s: float | None
-    """None when more than half of the outages never ended."""
+    """Median outage duration, or None if more than half of the outages never ended."""
     most_s: float | None
-    """Within so long nine of ten were over."""
+    """90th percentile of the outage duration."""
     mean_s: float
-    """Up to the cap."""
+    """Mean outage duration, restricted to the time cap."""
     mean_from_s: float
     mean_to_s: float
     needless: int
@@ -51,23 +52,23 @@ class Summary(msgspec.Struct, frozen=True):
 
 
 def counts(record: RunRecord) -> bool:
-    """Whether a run says something about its responder."""
+    """Check whether a run is valid: it was executed and its fault took effect."""
     return record.carried_out and record.took_effect
 
 
 def outage_of(record: RunRecord, cap_s: float) -> Lasted | None:
-    """How long customers suffered; None where nothing was broken, or nothing permitted could mend it."""
+    """Return a run's outage duration, or None if it had no fault or no permitted repair."""
     if record.target is None or not counts(record):
         return None
     if record.to_hand_over and not record.recovered:
-        return None  # Nobody here could have ended it.
+        return None  # No responder could have fixed this fault.
     if unhurt(record):
         return Lasted(0.0, over=True)
     return _since_impact(record, record.recover_s, cap_s)
 
 
 def unhurt(record: RunRecord) -> bool:
-    """Whether a run ended with its fault still in, before any customer had noticed."""
+    """Check whether a run ended with its fault still active but no customer affected."""
     return (
         counts(record)
         and record.target is not None
@@ -77,7 +78,7 @@ def unhurt(record: RunRecord) -> bool:
 
 
 def _since_impact(record: RunRecord, at_s: float | None, cap_s: float) -> Lasted:
-    """From the first request that failed to ``at_s``; nothing where none failed before that."""
+    """Return the time from the first failed request to ``at_s``, or 0 if none failed earlier."""
     if at_s is None:
         return Lasted(cap_s, over=False)
     impact_s = at_s if record.impact_s is None else record.impact_s
@@ -85,13 +86,13 @@ def _since_impact(record: RunRecord, at_s: float | None, cap_s: float) -> Lasted
 
 
 def outages(records: Iterable[RunRecord], cap_s: float) -> list[Lasted]:
-    """How long customers suffered in each run with a fault."""
+    """Return the outage duration of each run that had a fault."""
     found = (outage_of(record, cap_s) for record in records)
     return [it for it in found if it is not None]
 
 
 def summary_of(records: Sequence[RunRecord], cap_s: float) -> Summary | None:
-    """All ``records`` of one responder in one row; None where no run says anything."""
+    """Summarize one responder's runs. Return None if no run is valid."""
     told = [record for record in records if counts(record)]
     if not told:
         return None
@@ -113,9 +114,9 @@ def summary_of(records: Sequence[RunRecord], cap_s: float) -> Summary | None:
 
 
 def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[Lasted]]:
-    """How long customers suffered until each step, in each run with a fault.
+    """Return, for each response stage, the time from first impact to that stage in each run.
 
-    A step that came before any request failed took no time; one that nobody took is left out.
+    A stage reached before any request failed counts as 0. A stage that no run reached is omitted.
     """
     faulty = [record for record in records if outage_of(record, cap_s) is not None]
     steps = {
@@ -127,7 +128,7 @@ def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[Laste
 
 
 class Ratio(msgspec.Struct, frozen=True):
-    """How the outages of one responder compare with another's on the same faults."""
+    """The ratio of two responders' outage durations on the same faults, with its interval."""
 
     times: float
     low: float
@@ -136,7 +137,10 @@ class Ratio(msgspec.Struct, frozen=True):
 
 
 def ratio_of(ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: float) -> Ratio | None:
-    """Our mean outage through theirs, of the faults that both had; None where that says nothing."""
+    """Divide the mean outage of ``ours`` by that of ``theirs`` on their shared faults.
+
+    Return None if there are no shared faults or ``theirs`` had no downtime.
+    """
     other = {(it.experiment, it.seed): outage_of(it, cap_s) for it in theirs}
     pairs = [
         (mine.seconds, yours.seconds)
@@ -155,7 +159,7 @@ def ratio_of(ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: floa
 
 
 def failure_in_words(record: RunRecord, cap_s: float) -> str:
-    """Why a run did not go as it should, whoever responded; empty when it did."""
+    """Return a description of what went wrong in a run, or an empty string if nothing did."""
     outage = outage_of(record, cap_s)
     said = [NOT_RECOVERED] if outage is not None and not outage.over else []
     if record.recovered and record.fault_present_at_recovery:

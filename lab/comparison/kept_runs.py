@@ -1,4 +1,4 @@
-"""The runs of a comparison on disk: each in a folder of its own, written whole or not at all."""
+"""Storage for the runs of a comparison. Each run has a directory that is written atomically."""
 
 import shutil
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ LEDGER = "ledger.sqlite"
 
 
 class Setting(msgspec.Struct, frozen=True):
-    """What all runs of a comparison have in common."""
+    """The settings that all runs of a comparison share."""
 
     cap_s: float
     agents: int
@@ -30,44 +30,44 @@ class Step(msgspec.Struct, frozen=True):
     """One line of a run's timeline."""
 
     at_s: float
-    """Since the fault took effect; negative before."""
+    """Seconds since the fault took effect. Negative for earlier events."""
     who: str
     text: str
 
 
 class KeptRun(msgspec.Struct, frozen=True):
-    """One run, with all that a report says of it."""
+    """A stored run with all the data that the report needs."""
 
     record: RunRecord
     took_s: float
-    """The whole run by the clock, with the start and the end of its fleet."""
+    """Wall-clock duration of the run, including fleet startup and shutdown."""
     load: float
-    """Load average of the machine when it began."""
+    """The machine's load average when the run started."""
     steps: tuple[Step, ...] = ()
     certificates: tuple[tuple[str, str], ...] = ()
-    """Name and content of files that ``main.py verify`` checks."""
+    """Name and content of each certificate file, which ``main.py verify`` can check."""
     tried_before: tuple[str, ...] = ()
-    """Why it was not carried out earlier."""
+    """The reasons why earlier attempts at this run were invalid."""
 
     @property
     def cell(self) -> Cell:
-        """Its place in the comparison."""
+        """The run's key: experiment, seed and responder."""
         return Cell(self.record.experiment, self.record.seed, self.record.policy)
 
 
 def name_of(cell: Cell) -> str:
-    """The name of a run's folder."""
+    """Return the directory name for a run."""
     return f"{cell.experiment}-{cell.seed}-{cell.policy}"
 
 
 class KeptRuns:
-    """The folder that a comparison is kept in."""
+    """The directory that stores the runs of one comparison."""
 
     def __init__(self, folder: Path, setting: Setting) -> None:
-        """Go on with the comparison in ``folder``, or begin one there.
+        """Open the comparison in ``folder``, or create one there.
 
         Raises:
-            Malformed: it holds another one, or something else.
+            Malformed: The directory is unusable or holds invalid files or different settings.
         """
         self.folder = folder
         self._runs: dict[Cell, KeptRun] = {}
@@ -94,18 +94,18 @@ class KeptRuns:
             )
 
     def __iter__(self) -> Iterator[KeptRun]:
-        """All runs, in the order of experiments and seeds."""
+        """Iterate over all runs, sorted by experiment and seed."""
         return iter(self._runs[cell] for cell in sorted(self._runs))
 
     def get(self, cell: Cell) -> KeptRun | None:
-        """The run at ``cell``, if it is there."""
+        """Return the run with the key ``cell``, or None."""
         return self._runs.get(cell)
 
     def keep(self, run: KeptRun) -> None:
-        """Write ``run``, and whatever proves it, in the place of an earlier one.
+        """Store ``run`` with its ledger and certificates, replacing any earlier attempt.
 
         Raises:
-            Malformed: there is no room for it.
+            Malformed: The files cannot be written.
         """
         try:
             self._write(run)

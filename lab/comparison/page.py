@@ -1,4 +1,4 @@
-"""The two documents of a comparison: one page for a browser, one for a repository."""
+"""Rendering of a comparison report as HTML and as Markdown."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -29,10 +29,10 @@ def write_pages(
     setting: Setting,
     machine: Mapping[str, str | int | float],
 ) -> Path:
-    """Write both documents into the comparison's folder; returns the page for a browser.
+    """Write both reports to the comparison's directory and return the path of the HTML file.
 
     Raises:
-        Malformed: the weights of the score cannot be read.
+        Malformed: The weights of the resilience score cannot be read.
     """
     runs = {run.cell: run for run in kept}
     known = catalogue()
@@ -60,13 +60,13 @@ def write_pages(
 
 
 def with_weights(weights: Weights, known: Mapping[str, ExperimentFile]) -> Weights:
-    """``weights`` with what the experiments' own files say of those that it does not name."""
+    """Add the weight from each experiment's own file, unless ``weights`` already sets one."""
     own = {name: file.extension.weight for name, file in known.items()}
     return msgspec.structs.replace(weights, experiments={**own, **weights.experiments})
 
 
 def html(report: Report) -> str:
-    """A page that needs nothing from anywhere else (pure)."""
+    """Render the report as a self-contained HTML page. No I/O."""
     parts = (
         f"<h2>{as_html.text(title)}</h2>\n{as_html.render(blocks)}"
         for title, blocks in report.sections(embed=True)
@@ -80,7 +80,7 @@ def html(report: Report) -> str:
 
 
 def text(report: Report) -> str:
-    """The same as Markdown (pure)."""
+    """Render the report as Markdown. No I/O."""
     parts = (
         f"## {markdown(title)}\n\n{as_markdown.render(blocks)}"
         for title, blocks in report.sections(embed=False)

@@ -1,7 +1,7 @@
-"""Whether the swarm prevents what would have happened without it (pure).
+"""Analysis of whether the swarm prevents outages. No I/O.
 
-For a fault with a slow beginning there are two runs on the same seed: one with the swarm, one without any
-responder. Only the second tells that there was something to prevent.
+A slowly developing fault is run twice with the same seed: with the swarm and with no responder.
+Only the second run shows that there was an outage to prevent.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,30 +16,30 @@ WITH, WITHOUT = "swarm", "off"
 
 
 class Pair(msgspec.Struct, frozen=True):
-    """The same slow fault, with the swarm and without; seconds count from its beginning."""
+    """Results of one slow fault with and without the swarm. Times are seconds since its start."""
 
     experiment: str
     seed: int
     broke_without_s: float | None
-    """When customers first noticed; None where they never did."""
+    """Time of the first customer impact without the swarm, or None if there was none."""
     broke_with_s: float | None
     warned_s: float | None
-    """When the swarm's log first held a forecast."""
+    """Time of the first forecast in the swarm's log."""
 
     @property
     def prevented(self) -> bool:
-        """Whether only the run without the swarm hurt anybody."""
+        """Whether customers were affected only in the run without the swarm."""
         return self.broke_without_s is not None and self.broke_with_s is None
 
     @property
     def warned_before(self) -> bool:
-        """Whether the forecast stood in the log before customers would have noticed."""
+        """Whether the forecast was logged before customers would have been affected."""
         due_s = self.broke_without_s
         return self.warned_s is not None and due_s is not None and self.warned_s < due_s
 
     @property
     def in_words(self) -> str:
-        """What came of it."""
+        """The outcome as a short phrase for the report."""
         if self.prevented:
             return "prevented, with a warning" if self.warned_before else "prevented"
         if self.broke_without_s is not None:
@@ -48,21 +48,21 @@ class Pair(msgspec.Struct, frozen=True):
 
 
 class LeftAlone(msgspec.Struct, frozen=True):
-    """What the swarm did where nothing was broken."""
+    """The swarm's actions and warnings in runs without a fault."""
 
     runs: int
     actions: int
     warnings: int
-    """Runs with a forecast in the log."""
+    """Number of runs with a forecast in the log."""
 
 
 def pairs_of(records: Mapping[Cell, RunRecord]) -> list[Pair]:
-    """All pairs of which both runs were carried out."""
+    """Return all pairs of runs with and without the swarm in which both runs are valid."""
     pairs = []
     for cell in sorted(records):
         ours = records[cell]
         theirs = records.get(Cell(cell.experiment, cell.seed, WITHOUT))
-        # Only faults that can be foreseen say whether they were.
+        # ``prevented`` is set only for faults that can be predicted.
         if cell.policy != WITH or ours.prevented is None or theirs is None:
             continue
         if counts(ours) and counts(theirs):
@@ -73,7 +73,7 @@ def pairs_of(records: Mapping[Cell, RunRecord]) -> list[Pair]:
 
 
 def left_alone(records: Iterable[RunRecord]) -> LeftAlone:
-    """What the swarm did on quiet runs, where whoever acts is wrong."""
+    """Count the swarm's actions and warnings in fault-free runs, where any action is wrong."""
     quiet = [it for it in records if it.policy == WITH and it.target is None and counts(it)]
     return LeftAlone(
         runs=len(quiet),

@@ -1,4 +1,4 @@
-"""A comparison in words, tables and curves, whatever document they end in (pure)."""
+"""The text, tables and plots of a comparison report, independent of output format. No I/O."""
 
 from collections.abc import Callable, Iterable, Iterator
 
@@ -30,16 +30,16 @@ WHO = {
 NONE = "–"
 MISSING = "missing"
 POINTS = 240
-"""Of a curve, evenly spaced: a step is then steep enough to be seen as one."""
+"""Number of evenly spaced points per curve, enough for steps to look vertical."""
 BUSY = 1.5
-"""Load average for each core from which on times say little."""
+"""Load average per core above which timings are unreliable."""
 
 
 class Report:
-    """Puts one comparison into words."""
+    """Builder of the report sections for one comparison."""
 
     def __init__(self, comparison: Comparison) -> None:
-        """Tell ``comparison``."""
+        """Compute each responder's summary from ``comparison``."""
         self._all = comparison
         self._cap_s = comparison.setting.cap_s
         self._summaries = {
@@ -47,7 +47,7 @@ class Report:
         }
 
     def sections(self, *, embed: bool) -> Iterator[tuple[str, tuple[Block, ...]]]:
-        """Title and content of each part; ``embed`` has certificates lie in the document itself."""
+        """Yield the title and content of each section. ``embed`` includes the certificates inline."""
         parts: tuple[tuple[str, Callable[[], Iterable[Block]]], ...] = (
             ("Who had customers served again", self._responders),
             ("Fault by fault", self._faults),
@@ -63,10 +63,10 @@ class Report:
             if blocks:
                 yield title, blocks
 
-    # --- in short -----------------------------------------------------------------------------------
+    # --- summary ----------------------------------------------------------------------------------
 
     def summary(self) -> str:
-        """The result in a few sentences."""
+        """Return the overall result in a few sentences."""
         told = {
             policy: found for policy, found in self._summaries.items() if found and found.faults
         }
@@ -82,7 +82,7 @@ class Report:
         return " ".join([*said, self._gap()]).strip()
 
     def _gap(self) -> str:
-        """How much is missing, and what to do about it."""
+        """Return a note on how many runs are missing and how to resume, or an empty string."""
         left = len(missing(self._all.asked, self._all.runs))
         if not left:
             return ""
@@ -148,7 +148,7 @@ class Report:
                     f"(95 % interval {ratio.low:.2f} to {ratio.high:.2f}), on the {ratio.pairs} faults that both met."
                 )
 
-    # --- in detail ----------------------------------------------------------------------------------
+    # --- details ----------------------------------------------------------------------------------
 
     def _faults(self) -> Iterator[Block]:
         policies = self._all.policies
@@ -222,10 +222,10 @@ class Report:
             )
 
     def _told(self) -> list[tuple[Cell, KeptRun]]:
-        """Every run that is there, the responders of one fault side by side."""
+        """Return all stored runs, with the runs for the same fault next to each other."""
         return [(cell, self._all.runs[cell]) for cell in self._all.cells if cell in self._all.runs]
 
-    # --- each run -----------------------------------------------------------------------------------
+    # --- individual runs --------------------------------------------------------------------------
 
     def _runs(self, embed: bool) -> Iterator[Block]:
         for cell, run in self._told():
@@ -233,7 +233,7 @@ class Report:
             title = f"{'✖' if why else '✓'} {cell.experiment}, seed {cell.seed}, {cell.policy}"
             yield Folded(f"{title}: {why or 'all as it should'}", tuple(one_run(run, embed=embed)))
 
-    # --- how ----------------------------------------------------------------------------------------
+    # --- methodology ------------------------------------------------------------------------------
 
     def _reading(self) -> Iterator[Block]:
         cap = f"{self._cap_s:g} s"

@@ -1,4 +1,4 @@
-"""The resilience score: how much of what had to hold did hold, from 0 to 100 (pure, but for reading the weights)."""
+"""The resilience score: the weighted share of requirements that the swarm met, from 0 to 100."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -14,7 +14,7 @@ NOT_RUN = "not run"
 
 
 class Held(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How much each requirement weighs."""
+    """The weight of each requirement in the resilience score."""
 
     effect_proven: float
     noticed: float
@@ -26,15 +26,15 @@ class Held(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Weights(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What the score counts."""
+    """The weights of requirements and experiments in the resilience score."""
 
     held: Held
     experiments: dict[str, float] = {}
-    """Those that do not weigh 1."""
+    """Weights of the experiments that differ from the default of 1."""
 
 
 class Loss(msgspec.Struct, frozen=True):
-    """Points that one requirement of one experiment has cost."""
+    """The points lost because one requirement was missed in one experiment."""
 
     experiment: str
     what: str
@@ -42,18 +42,18 @@ class Loss(msgspec.Struct, frozen=True):
 
 
 class Score(msgspec.Struct, frozen=True):
-    """The score, and what is missing to 100."""
+    """The resilience score with its deductions."""
 
     points: float
     losses: tuple[Loss, ...]
-    """The most costly first."""
+    """The deductions, largest first."""
 
 
 def read_weights(path: Path = WEIGHTS) -> Weights:
-    """The weights in the file at ``path``.
+    """Read the score weights from the file at ``path``.
 
     Raises:
-        Malformed: it cannot be read, or has a weight that is none.
+        Malformed: The file cannot be read or has an invalid weight.
     """
     try:
         weights = msgspec.convert(tables_in(path), Weights)
@@ -73,12 +73,12 @@ def score_of(
     runs: Mapping[str, Sequence[RunRecord | None]],
     weights: Weights,
 ) -> Score:
-    """How resilient the swarm was.
+    """Compute the swarm's resilience score.
 
     Args:
-        experiments: all that there are, whether run or not.
-        runs: the swarm's runs of each; None for one that is missing.
-        weights: of experiments, and of what had to hold.
+        experiments: All experiments, including those that were not run.
+        runs: The swarm's runs for each experiment, with None for a missing run.
+        weights: The weights of experiments and requirements.
     """
     share = {name: weights.experiments.get(name, 1.0) for name in experiments}
     whole = sum(share.values()) or 1.0
@@ -95,7 +95,7 @@ def score_of(
 
 
 def _missed(record: RunRecord | None, held: Held) -> Iterable[tuple[str, float]]:
-    """What did not hold in a run, and its share of all that had to."""
+    """Return each requirement that a run missed, with its share of the run's total weight."""
     if record is None or not record.carried_out:
         return [(NOT_RUN, 1.0)]
     asked = {name: getattr(held, name) for name in _answers(record)}
@@ -108,9 +108,9 @@ def _missed(record: RunRecord | None, held: Held) -> Iterable[tuple[str, float]]
 
 
 def _answers(record: RunRecord) -> dict[str, bool]:
-    """Whether each requirement held; without those that make no sense in this run."""
+    """Return whether each requirement that applies to this run was met."""
     always = {
-        # Without any order nobody could count whether one was lost.
+        # Without any acknowledged customer order, the absence of lost orders proves nothing.
         "nothing_lost": record.orders_acknowledged > 0 and record.orders_lost == 0,
         "nothing_needless": record.needless_actions == 0,
     }

@@ -1,4 +1,4 @@
-"""What happened in one run, step by step: from the ledger where the swarm was there, else from what was measured."""
+"""The timeline of one run, from the ledger if the swarm responded and else from measurements."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -14,10 +14,10 @@ _DEEDS = {"restart-service": "restarted {}", "roll-back": "rolled back {}"}
 
 
 def postmortems_of(ledger: Path) -> list[Postmortem]:
-    """All incidents in the ledger of a run, the oldest first.
+    """Return the postmortems of all incidents in a run's ledger, oldest first.
 
     Raises:
-        Malformed: it cannot be read.
+        Malformed: The ledger cannot be read.
     """
     past = Past(ledger)
     try:
@@ -27,14 +27,14 @@ def postmortems_of(ledger: Path) -> list[Postmortem]:
 
 
 def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[Step, ...]:
-    """The timeline of a run, in seconds since the fault took effect (pure)."""
+    """Return the timeline of a run, in seconds since the fault took effect. No I/O."""
     steps = list(_measured(record))
     if told:
         for postmortem in told:
             steps += [
                 Step((it.at_ms - record.origin_ms) / 1_000, who_in_words(it.who), it.text)
                 for it in postmortem.timeline
-                if it.who != ("probe",)  # Said already, by the drill's own measurement.
+                if it.who != ("probe",)  # The drill's own measurements already cover these.
             ]
     else:
         steps += _done(record)
@@ -42,7 +42,7 @@ def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[Step, 
 
 
 def certificates_of(told: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
-    """The certificates of all incidents, each as a file (pure)."""
+    """Return a file name and content for each certificate in the postmortems. No I/O."""
     return tuple(
         (f"certificate-{it.digest[:12]}.json", certificate_file(it.certificate))
         for postmortem in told

@@ -1,4 +1,4 @@
-"""Which runs a comparison has, in which order, and how long they will take (pure)."""
+"""Selection and order of a comparison's runs, and estimates of their duration. No I/O."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from statistics import fmean
@@ -9,16 +9,16 @@ from chaos.drill.experiments import ExperimentPlan
 from chaos.drill.run import QUIET_S, Responder
 
 AROUND_S = 30.0
-"""What a run takes beside its fault: to start a fleet, to let its customers go home, to end it."""
+"""Overhead of a run: starting the fleet, draining customer traffic and shutting down."""
 MENDED_S = 20.0
-"""What a repair usually takes, with the ten green seconds that prove it."""
+"""Typical duration of a repair, including the ten healthy seconds that confirm it."""
 SLOW_S = 40.0
-"""How long a slow fault takes to hurt anybody, about."""
+"""Approximate time until a slow fault affects customers."""
 POLICIES: tuple[Responder, ...] = ("swarm", "runbook", "restart", "off")
 
 
 class Cell(msgspec.Struct, frozen=True, order=True):
-    """One run of a comparison."""
+    """The key of one run in a comparison: experiment, seed and responder."""
 
     experiment: str
     seed: int
@@ -26,40 +26,41 @@ class Cell(msgspec.Struct, frozen=True, order=True):
 
 
 class Task(msgspec.Struct, frozen=True):
-    """A run that is to be carried out."""
+    """An experiment to be run with one responder."""
 
     plan: ExperimentPlan
     policy: Responder
 
     @property
     def cell(self) -> Cell:
-        """Its place in the comparison."""
+        """The run's key: experiment, seed and responder."""
         return Cell(self.plan.name, self.plan.seed, self.policy)
 
 
 def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -> list[Task]:
-    """Every plan under every policy.
+    """Return a run for every combination of experiment plan and responder.
 
-    The policies take turns: whatever changes on the machine meanwhile concerns all of them alike.
+    Responders are interleaved, so that changes in machine load affect all of them equally.
     """
     in_turn = list(dict.fromkeys(policies))
     tasks = (
         Task(plan, policy)
         for plan in plans
         for policy in in_turn
-        # Without a swarm there is none to be harmed: that would be another experiment once more.
+        # A fault against the swarm needs a swarm; without one it would duplicate another
+        # experiment.
         if policy == "swarm" or plan.against_swarm is None
     )
     return list({task.cell: task for task in tasks}.values())
 
 
 def expected_s(tasks: Iterable[Task], cap_s: float, took_s: Mapping[Cell, float]) -> float:
-    """How long ``tasks`` will take.
+    """Estimate how many seconds ``tasks`` will take.
 
     Args:
-        tasks: what is left to do.
-        cap_s: when a run has failed.
-        took_s: how long others took; those of the same kind are the best guess.
+        tasks: The remaining runs.
+        cap_s: The time after which a run counts as failed.
+        took_s: Durations of completed runs, used for runs with the same experiment and responder.
     """
     known: dict[tuple[str, str], list[float]] = {}
     for cell, seconds in took_s.items():
@@ -79,10 +80,10 @@ def _guess_s(task: Task, cap_s: float) -> float:
         return around_s + cap_s
     if task.policy == "swarm":
         return around_s + min(cap_s, MENDED_S)
-    # A script knows a remedy for some faults, and waits in vain after the others.
+    # A script fixes some faults and waits until the cap for the others.
     return around_s + (min(cap_s, MENDED_S) + cap_s) / 2
 
 
 def missing(asked: Sequence[Cell], done: Collection[Cell]) -> list[Cell]:
-    """What was asked for and is not there."""
+    """Return the requested runs that have not been completed."""
     return [cell for cell in asked if cell not in done]

@@ -1,4 +1,4 @@
-"""Carries out the runs of a comparison that are not on disk yet."""
+"""Execution of the runs of a comparison that are not stored yet."""
 
 import asyncio
 import os
@@ -19,11 +19,11 @@ from lab.comparison.run_story import certificates_of, postmortems_of, steps_of
 from lab.comparison.schedule import Task, expected_s
 
 LONGEST_S = 600.0
-"""Beside its fault: a run that takes longer hangs, and the series goes on without it."""
+"""Time allowed in addition to the cap. A run that takes longer is treated as hung and skipped."""
 
 
 class Series:
-    """One sitting of a comparison."""
+    """Runner that executes the remaining runs of a comparison."""
 
     def __init__(
         self,
@@ -34,7 +34,10 @@ class Series:
         say: Callable[[str], None],
         at_once: int = 1,
     ) -> None:
-        """Have ``perform`` do what of ``tasks`` is not ``kept`` yet, ``at_once`` side by side, and ``say`` how it goes."""
+        """Prepare to run the ``tasks`` that are missing from ``kept``.
+
+        ``perform`` executes one run, up to ``at_once`` in parallel. ``say`` receives progress messages.
+        """
         self._kept = kept
         self._tasks = tasks
         self._cap_s = cap_s
@@ -44,9 +47,9 @@ class Series:
 
     @property
     def left(self) -> list[Task]:
-        """What is still to be done; a run that could not be carried out is tried again.
+        """The runs that remain to be executed.
 
-        So is one whose fault did not take effect: it says nothing about who was to respond.
+        This includes earlier runs that could not be executed or whose fault did not take effect.
         """
         return [
             task
@@ -55,7 +58,7 @@ class Series:
         ]
 
     async def run(self, after_each: Callable[[], object]) -> None:
-        """Do all that is left; ``after_each`` is called when a run is on disk."""
+        """Execute the remaining runs and call ``after_each`` after storing each one."""
         left, total = self.left, len(self._tasks)
         done = total - len(left)
         if done:
@@ -74,13 +77,13 @@ class Series:
         finally:
             for worker in workers:
                 worker.cancel()
-            # Each takes out what it has put in before it ends.
+            # Wait, because each worker removes its injected fault before it exits.
             await asyncio.gather(*workers, return_exceptions=True)
 
     async def _work(
         self, waiting: deque[Task], unfinished: list[Task], after_each: Callable[[], object]
     ) -> None:
-        """Do one run after the other until none is ``waiting``; others work off the same ones."""
+        """Execute runs from the shared queue ``waiting`` until it is empty."""
         total = len(self._tasks)
         while waiting:
             task = waiting.popleft()
@@ -122,7 +125,7 @@ class Series:
         return run
 
     async def _record(self, task: Task) -> RunRecord:
-        """What came of ``task``, or why it could not be carried out: the other runs are worth having."""
+        """Execute ``task`` and return its record. Errors are recorded so that the series continues."""
         longest_s = LONGEST_S + self._cap_s
         limit = asyncio.timeout(longest_s)
         try:

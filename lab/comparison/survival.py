@@ -1,4 +1,4 @@
-"""How long something lasts, when not all of it ended while somebody looked (pure)."""
+"""Survival analysis for durations, some of which outlast the observation. No I/O."""
 
 import random
 from collections.abc import Callable, Sequence
@@ -7,30 +7,30 @@ from typing import NamedTuple, TypeVar
 
 RESAMPLES = 1_000
 SURE = 0.95
-"""The share of resamples that an interval covers."""
+"""The fraction of bootstrap resamples that a confidence interval covers."""
 _ROUNDING = 1e-9
 Sample = TypeVar("Sample")
 
 
 class Lasted(NamedTuple):
-    """For how long one thing was seen to go on."""
+    """An observed duration, which may be right-censored."""
 
     seconds: float
     over: bool
-    """Whether it ended then; else nobody looked any longer."""
+    """True if the event ended at that time, and False if observation stopped first."""
 
 
 class Point(NamedTuple):
-    """One step of a curve: from ``at_s`` on, this share still goes on."""
+    """A step of a survival curve: the fraction that is still ongoing from ``at_s`` on."""
 
     at_s: float
     share: float
 
 
 def kaplan_meier(lasted: Sequence[Lasted]) -> tuple[Point, ...]:
-    """The share that still goes on after each moment, as Kaplan and Meier estimate it.
+    """Return the Kaplan-Meier estimate of the survival curve.
 
-    What was not seen to end counts among those at risk for as long as it was looked at.
+    A censored duration counts as at risk for as long as it was observed.
     """
     points = [Point(0.0, 1.0)]
     at_risk, share = len(lasted), 1.0
@@ -44,17 +44,17 @@ def kaplan_meier(lasted: Sequence[Lasted]) -> tuple[Point, ...]:
 
 
 def share_at(curve: Sequence[Point], at_s: float) -> float:
-    """The share that still goes on at ``at_s``."""
+    """Return the fraction that is still ongoing at ``at_s``."""
     return next(point.share for point in reversed(curve) if point.at_s <= at_s)
 
 
 def within(curve: Sequence[Point], share: float) -> float | None:
-    """The time within which ``share`` was over: 0.5 gives the median; None when so much never was."""
+    """Return the time by which the fraction ``share`` had ended (0.5 for the median), or None."""
     return next((it.at_s for it in curve if it.share <= 1 - share + _ROUNDING), None)
 
 
 def restricted_mean(curve: Sequence[Point], cap_s: float) -> float:
-    """The mean time up to ``cap_s``: what lasted longer counts as long as that."""
+    """Return the mean duration, with longer durations counted as ``cap_s``."""
     inside = [point for point in curve if point.at_s < cap_s]
     ends = [*(point.at_s for point in inside[1:]), cap_s]
     return sum(
@@ -65,12 +65,12 @@ def restricted_mean(curve: Sequence[Point], cap_s: float) -> float:
 def interval(
     sample: Sequence[Sample], statistic: Callable[[Sequence[Sample]], float], seed: int
 ) -> tuple[float, float]:
-    """Where ``statistic`` lies in 95 % of samples drawn anew from ``sample`` (percentile bootstrap).
+    """Return the 95 % percentile bootstrap interval of ``statistic``.
 
     Args:
-        sample: at least one value.
-        statistic: of a sample of the same size.
-        seed: draws the samples, so that the same figures give the same interval.
+        sample: At least one value.
+        statistic: Computes the statistic of a resample.
+        seed: Seed for resampling, so that the same data gives the same interval.
     """
     chance = random.Random(seed)
     drawn = sorted(statistic(chance.choices(sample, k=len(sample))) for _ in range(RESAMPLES))

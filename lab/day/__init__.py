@@ -1,1 +1,1 @@
-"""An ordinary day on a fleet of one's own: what its owner does and what breaks, and how the swarm answers."""
+"""The soak test: routine operations and faults on your own fleet, with the swarm's responses."""

@@ -1,4 +1,4 @@
-"""What the swarm said and did in each incident, with the time of each word, from the ledger (pure)."""
+"""Extraction of each incident's diagnoses and actions, with times, from the ledger. No I/O."""
 
 from collections.abc import Iterable
 
@@ -13,7 +13,7 @@ from engine.vocabulary import Acted, Diagnosed, IncidentKey, OutcomeKind, Repair
 
 
 class Deed(msgspec.Struct, frozen=True):
-    """One step that the swarm carried out, or tried to."""
+    """An action that the swarm executed or attempted."""
 
     at_ms: int
     taken: ActionTaken
@@ -21,34 +21,34 @@ class Deed(msgspec.Struct, frozen=True):
 
     @property
     def changed(self) -> bool:
-        """Whether it did, or may have done, anything."""
+        """Whether the action changed, or may have changed, anything."""
         return self.taken.outcome != OutcomeKind.NOT_DONE
 
 
 class Alarm(msgspec.Struct):
-    """One incident that more than one agent saw; times are in Unix milliseconds, 0 for never."""
+    """An incident confirmed by more than one agent. Times are Unix milliseconds, or 0 for never."""
 
     key: IncidentKey
     opened_ms: int
     suspects: list[tuple[int, str]] = []
-    """Whom each diagnosis put first, and when."""
+    """The time and top suspect of each diagnosis."""
     deeds: list[Deed] = []
     asked_ms: int = 0
-    """When a plan first waited for a person's word."""
+    """When a plan first waited for approval."""
     observed_ms: int = 0
-    """When the swarm first said what it would do, and may not."""
+    """When the swarm first reported a plan that it may not execute in observe mode."""
     handed_over_ms: int = 0
     closed_ms: int = 0
     status: IncidentStatus = IncidentStatus.OPEN
 
     def blamed_by(self, until_ms: int) -> str:
-        """Whom people and repairs were pointed to: the last suspect before the first deed, else before ``until_ms``."""
+        """Return the last top suspect before the first action or ``until_ms``, whichever is earlier."""
         last_ms = min([until_ms, *(it.at_ms for it in self.deeds if it.changed)])
         heard = [service for at_ms, service in self.suspects if at_ms <= last_ms]
         return heard[-1] if heard else ""
 
     def is_open(self, at_ms: int) -> bool:
-        """Whether it was, at that moment."""
+        """Check whether the incident was open at ``at_ms``."""
         return self.opened_ms <= at_ms and not 0 < self.closed_ms <= at_ms
 
 
@@ -60,20 +60,20 @@ _TURNS = {
 
 
 class Alarms:
-    """Follows the log, incident by incident."""
+    """A tracker that builds a history of each incident from state machine events."""
 
     def __init__(self, council: Council) -> None:
-        """Follow what ``council`` folds."""
+        """Track the incidents of the state machine ``council``."""
         self._council = council
         self.found: dict[IncidentKey, Alarm] = {}
 
     @property
     def open(self) -> list[Alarm]:
-        """Those that are not over."""
+        """The incidents that are still open."""
         return [it for it in self.found.values() if not it.closed_ms]
 
     def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
-        """Take in what followed from the next entry."""
+        """Process the events that resulted from the next ledger entry."""
         for it in happenings:
             if isinstance(it.operation, Acted) and it.kind == "acted":
                 self._act(it.operation, received_ms)
@@ -87,7 +87,7 @@ class Alarms:
                 self._hear(alarm, it, received_ms)
 
     def _recall(self, key: IncidentKey, at_ms: int) -> None:
-        """Take in a diagnosis that came before a second agent saw the incident."""
+        """Record a diagnosis that was made before a second agent confirmed the incident."""
         incident = self._council.incidents.get(key)
         said = incident.last_diagnosis if incident is not None else None
         if said is not None and said.hypotheses:
@@ -114,7 +114,7 @@ class Alarms:
         self.found[key].deeds.append(Deed(at_ms, taken, deed_in_words(action)))
 
     def _certified(self, acted: Acted) -> tuple[IncidentKey, Repair] | None:
-        """Which incident an action belongs to, and what it was."""
+        """Return the incident and the certified action that ``acted`` reports on, or None."""
         for incident in self._council.incidents.values():
             for attempt in incident.attempts:
                 allowed = attempt.certificate

@@ -1,7 +1,8 @@
-"""What the swarm made of each scene of a day, judged by what its ledger says (pure).
+"""Scoring of the swarm's response to each soak test scenario, from the ledger. No I/O.
 
-A scene is answered by the incidents that opened while it lasted. What opens afterwards, until all is quiet,
-belongs to it too: late news of what was broken is no help and no harm, anything else is an alarm in vain.
+A scenario is scored by the incidents that opened while it ran. Incidents that open between its end
+and the return to quiet also belong to it: a late report of the injected fault is neutral, and any
+other is a false alarm.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,7 +17,7 @@ from lab.day.scenes import ITSELF, PEOPLE, Scene
 
 
 class Answer(StrEnum):
-    """What came of a scene."""
+    """The outcome of a soak test scenario."""
 
     PEACE = "left in peace"
     VAIN = "alarm in vain"
@@ -31,49 +32,49 @@ class Answer(StrEnum):
 
 
 class Played(msgspec.Struct, frozen=True):
-    """When a scene took place, in Unix milliseconds."""
+    """The timing of one executed scenario, in Unix milliseconds."""
 
     began_ms: int
     ended_ms: int
-    """When its owner began to end it; of a quiet one, when it was over."""
+    """When removal of the fault started, or when a fault-free scenario finished."""
     until_ms: int
-    """When all was quiet again."""
+    """When the fleet and the swarm were quiet again."""
     broke_ms: int | None = None
-    """When users were first not served; 0 where they always were, null where nobody looked."""
+    """When users were first affected. 0 if they never were, and None if this was not checked."""
     well: bool | None = None
-    """Whether users were served just before its owner ended it; null where nobody looked."""
+    """Whether users were served just before the fault was removed, or None if not checked."""
     why_not: str = ""
-    """Why it did not take place as it should; then nobody can judge it."""
+    """Why the scenario did not run as intended. If set, the scenario cannot be scored."""
 
 
 class Judged(msgspec.Struct, frozen=True):
-    """How a scene was answered; seconds count from when it began to hurt, else from its beginning."""
+    """The score of one scenario. Times count from first user impact, or else from its start."""
 
     scene: str
     answer: Answer
     right: bool | None
-    """Whether that is as it should be; null where it is not known."""
+    """Whether the response was correct, or None if that is unknown."""
     quiet: bool
     noticed_s: float | None = None
     mended_s: float | None = None
     blamed: tuple[str, ...] = ()
     wrongly: tuple[str, ...] = ()
-    """Of those, who had nothing to do with it."""
+    """The blamed services that had nothing to do with the fault."""
     done: tuple[str, ...] = ()
-    """What the swarm did, in words."""
+    """Descriptions of the swarm's actions."""
     needless: int = 0
     in_vain: int = 0
-    """Alarms about nothing."""
+    """Number of false alarms."""
     why: str = ""
 
 
 def judge(scene: Scene, played: Played, alarms: Sequence[Alarm]) -> Judged:
-    """How the swarm answered ``scene``; ``alarms`` may be those of all the day."""
+    """Score the swarm's response to ``scene``. ``alarms`` may cover the whole soak test."""
     is_quiet = scene.quiet or scene.planned
     if played.why_not:
         return Judged(scene.name, Answer.NOT_KNOWN, None, is_quiet, why=played.why_not)
     own = [it for it in alarms if played.began_ms <= it.opened_ms < played.until_ms]
-    # An older incident may act now, too: that is as needless, or as helpful.
+    # Actions for older incidents during this scenario count too.
     deeds = [
         deed
         for alarm in alarms
@@ -108,7 +109,7 @@ def judge(scene: Scene, played: Played, alarms: Sequence[Alarm]) -> Judged:
 def _of_fault(
     scene: Scene, played: Played, alarms: Sequence[Alarm], own: Sequence[Alarm]
 ) -> Judged:
-    """The same for something that is broken, but for what was done."""
+    """Score detection and diagnosis for a fault scenario. The caller scores the actions."""
     in_time = [it for it in own if it.opened_ms <= played.ended_ms]
     late = [it for it in own if it.opened_ms > played.ended_ms]
     strange = [it for it in late if it.blamed_by(played.until_ms) not in ("", *scene.blamed)]
@@ -144,7 +145,7 @@ def _unnoticed(scene: Scene, played: Played, alarms: Sequence[Alarm], in_vain: i
 
 
 def _came_of(scene: Scene, played: Played, in_time: Sequence[Alarm]) -> tuple[Answer, int]:
-    """What came of a fault that was noticed, and when it was over where the swarm mended it."""
+    """Return the outcome of a detected fault, and the time of recovery if the swarm fixed it."""
     helped = [
         alarm.closed_ms
         for alarm in in_time
@@ -171,18 +172,18 @@ def _came_of(scene: Scene, played: Played, in_time: Sequence[Alarm]) -> tuple[An
 
 
 def _expected(scene: Scene) -> set[Answer]:
-    """Which answers are right, by what mends it."""
+    """Return the outcomes that count as correct, given the scenario's remedies."""
     found = set[Answer]()
     if PEOPLE in scene.remedies:
         found |= {Answer.HANDED_OVER}
     if ITSELF in scene.remedies:
         found |= {Answer.OVER}
     if set(scene.remedies) - {PEOPLE, ITSELF}:
-        # A policy may keep the swarm from doing it alone.
+        # The policy may forbid the swarm to repair without approval.
         found |= {Answer.MENDED, Answer.ASKED, Answer.OBSERVED}
     return found
 
 
 def _each(names: Iterable[str]) -> tuple[str, ...]:
-    """Each name once, in order, without the empty one."""
+    """Return the distinct non-empty names in their original order."""
     return tuple(dict.fromkeys(filter(None, names)))

@@ -1,4 +1,4 @@
-"""What a day has come to so far, on disk: a day that was cut off goes on, and no fault outlives it."""
+"""Saved progress of a soak test, used to resume it and to undo a fault that was left active."""
 
 from pathlib import Path
 
@@ -13,37 +13,37 @@ from lab.day.table import Cost
 
 
 class Result(msgspec.Struct, frozen=True):
-    """How a scene was answered, and what watching cost meanwhile."""
+    """A scenario's score and the monitoring overhead measured while it ran."""
 
     judged: Judged
     cost: Cost
 
 
 class Sofar(msgspec.Struct, frozen=True):
-    """A day that is under way, or was."""
+    """The saved state of a running or interrupted soak test."""
 
     results: dict[str, Result] = {}
-    """By a digest of each scene as it was written then: a changed one is played again."""
+    """Results keyed by a digest of the scenario's definition, so that an edited scenario runs again."""
     standing: str = ""
-    """The command that ends what is under way; empty when nothing is."""
+    """The undo command of the active scenario, or an empty string if none is active."""
 
 
 def digest_of_scene(scene: Scene) -> str:
-    """Another one for each way in which a scene can be written."""
+    """Return a digest that changes whenever the scenario's definition changes."""
     return digest_of("scene", msgspec.json.encode(scene)).hex()[:16]
 
 
 def place_of(file: Path, run: Path) -> Path:
-    """Where the day of ``file`` on the fleet of ``run`` is kept."""
+    """Return the progress file for the soak test ``file`` on the data directory ``run``."""
     name = digest_of("day", f"{file.resolve()}\n{run.resolve()}".encode()).hex()[:16]
     return platformdirs.user_state_path("incident-commander") / "days" / f"{file.stem}-{name}.json"
 
 
 class Kept:
-    """The file of one day."""
+    """The progress file of one soak test."""
 
     def __init__(self, path: Path) -> None:
-        """Go on with what lies at ``path``; a file that says nothing useful is begun anew."""
+        """Load the progress from ``path``. Start from scratch if the file is missing or invalid."""
         self._path = path
         try:
             self.sofar = msgspec.json.decode(path.read_bytes(), type=Sofar)
@@ -51,20 +51,20 @@ class Kept:
             self.sofar = Sofar()
 
     def known(self, scene: Scene) -> Result | None:
-        """How ``scene`` was answered, where it was played as it is written now."""
+        """Return the saved result of ``scene``, or None if it has not run in its current form."""
         return self.sofar.results.get(digest_of_scene(scene))
 
     def stand(self, undo: str) -> None:
-        """Keep what ends a fault, before it begins; empty once it was ended."""
+        """Save a fault's undo command before injecting it. An empty string clears the command."""
         self._write(msgspec.structs.replace(self.sofar, standing=undo))
 
     def add(self, scene: Scene, result: Result) -> None:
-        """Keep how ``scene`` was answered, in place of an earlier answer."""
+        """Save the result of ``scene``, replacing any earlier result."""
         results = {**self.sofar.results, digest_of_scene(scene): result}
         self._write(msgspec.structs.replace(self.sofar, results=results))
 
     def forget(self) -> None:
-        """Begin a new day the next time; what stands has to be ended all the same."""
+        """Discard the saved results but keep a pending undo command."""
         self._write(Sofar(standing=self.sofar.standing))
 
     def _write(self, sofar: Sofar) -> None:

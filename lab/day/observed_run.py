@@ -1,4 +1,4 @@
-"""The run that is looked at during a day: what its ledger says, whether it is ready, and what it costs."""
+"""Observation of the instance under a soak test: its ledger, readiness and resource use."""
 
 import asyncio
 import time
@@ -30,25 +30,25 @@ COUNTED_WITHIN_S = 10.0
 
 
 def now_ms() -> int:
-    """Unix milliseconds, as the engine stamps what it receives."""
+    """Return the current time in Unix milliseconds, the clock that the engine's ledger uses."""
     return time.time_ns() // 1_000_000
 
 
 def pids_of(paths: RunPaths) -> list[int]:
-    """The processes of the run at ``paths``, its engine first."""
+    """Return the PIDs of the instance at ``paths``, with the engine first."""
     root = str(paths.root.resolve())
     pids = [it.pid for it in live_runs() if it.root == root]
     return pids + [it.pid for it in read_states(paths.processes).values() if it.pid]
 
 
 class ObservedRun:
-    """One run of the product, from outside."""
+    """An external view of a running Incident Commander instance."""
 
     def __init__(self, paths: RunPaths) -> None:
-        """Look at the run at ``paths``.
+        """Open the ledger of the instance at ``paths``.
 
         Raises:
-            Malformed: it has no ledger, or a damaged one.
+            Malformed: The ledger is missing or damaged.
         """
         self.paths = paths
         self.screen = Screen(paths)
@@ -58,30 +58,30 @@ class ObservedRun:
 
     @property
     def fleet(self) -> Manifest:
-        """The services that are looked after now, by the last order about them."""
+        """The currently monitored services, according to the ledger."""
         return self._replay.council.manifest
 
     @property
     def alarms(self) -> list[Alarm]:
-        """Every incident so far."""
+        """All incidents so far."""
         return list(self._alarms.found.values())
 
     @property
     def open(self) -> list[Alarm]:
-        """Those that are not over."""
+        """The incidents that are still open."""
         return self._alarms.open
 
     def poll(self) -> None:
-        """Take in what is new in the ledger.
+        """Apply the new ledger entries.
 
         Raises:
-            Malformed: it is damaged.
+            Malformed: The ledger is damaged.
         """
         for step in self._fold.follow(self._replay):
             self._alarms.ordered(step.happenings, step.received_ms)
 
     async def until(self, wanted: Callable[[], bool], within_s: float) -> bool:
-        """Follow the ledger until something is as ``wanted``; False when it was not in time."""
+        """Follow the ledger until ``wanted`` returns true. Return False after ``within_s`` seconds."""
         deadline = time.monotonic() + within_s
         while True:
             self.poll()
@@ -93,17 +93,17 @@ class ObservedRun:
 
     @property
     def is_ready(self) -> bool:
-        """Whether the swarm could mend something now, with all of its agents."""
+        """Whether the swarm is ready to repair and all its agents are healthy."""
         state = self.screen.state
         is_there = state.swarm is not None and state.swarm.ready
         return is_there and all(it.health is Health.OK for it in state.agents.values())
 
     def processes(self) -> dict[str, ProcessState]:
-        """What the engine keeps running."""
+        """Return the states of the processes that the engine supervises."""
         return read_states(self.paths.processes)
 
     async def end_open(self) -> list[str]:
-        """End what is still open as the operator would who has mended it; what could not be ended."""
+        """Resolve all open incidents as the operator. Return an error message for each failure."""
         left = []
         for alarm in self.open:
             incident = self._replay.council.incidents[alarm.key]
@@ -123,10 +123,13 @@ class ObservedRun:
 
 
 class Meter:
-    """What watching costs: the swarm's processor time, and its requests as the watched side counts them."""
+    """A meter for the swarm's CPU time and the number of requests that it sends to the fleet."""
 
     def __init__(self, paths: RunPaths, requests: str, folder: Path) -> None:
-        """``requests`` is the owner's command that counts them, run in ``folder``; empty for none."""
+        """Set up the meter. ``requests`` is an optional command that prints the request count.
+
+        The command runs in ``folder``.
+        """
         self._paths = paths
         self._requests = requests
         self._folder = folder
@@ -135,17 +138,17 @@ class Meter:
         self._asked: int | None = None
 
     async def begin(self) -> None:
-        """Begin to measure."""
+        """Start measuring."""
         self._asked = await self._count()
         self._began_s, self._used = time.monotonic(), self._processor_s()
 
     async def end(self) -> Cost:
-        """What it took since ``begin``."""
+        """Return the cost since ``begin`` was called."""
         used, asked = self._processor_s(), await self._count()
         span_s = time.monotonic() - self._began_s
         processor_s = sum(max(0.0, it - self._used.get(pid, 0.0)) for pid, it in used.items())
         if asked is None or self._asked is None or asked < self._asked:
-            # Fewer than before: their log was rotated meanwhile.
+            # A lower count than before means that the request log was rotated.
             return Cost(span_s, processor_s)
         return Cost(span_s, processor_s, span_s, asked - self._asked)
 

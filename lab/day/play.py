@@ -1,4 +1,4 @@
-"""Plays a day: one scene after another, each followed by quiet until nothing is open any more (a shell)."""
+"""Execution of soak test scenarios in sequence, waiting after each until no incident is open."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine
@@ -15,9 +15,9 @@ from lab.day.scenes import Day, OwnScene, UsualScene
 from lab.day.usual import Usually
 
 CALM_WITHIN_S = 150.0
-"""After that, what is still open is ended as people would end it."""
+"""Time after which incidents that are still open are resolved with an operator command."""
 SETTLED_S = 10.0
-"""So long an answer has to stand before a fault is taken out: another repair may follow."""
+"""Time for which an outcome must hold before the fault is removed, as another repair may follow."""
 LOOK_EVERY_S = 2.0
 LOOK_WITHIN_S = 15.0
 WELL_WITHIN_S = 60.0
@@ -29,12 +29,12 @@ Say = Callable[[str], None]
 
 
 class Player:
-    """Has scenes happen to one fleet, and looks at what the swarm makes of them."""
+    """Runner that executes scenarios on a fleet and scores the swarm's responses."""
 
     def __init__(
         self, day: Day, folder: Path, watched: ObservedRun, settings: Settings, kept: Kept, say: Say
     ) -> None:
-        """The commands of ``day`` run in ``folder``; ``say`` gets a line for people now and then."""
+        """Set up the runner. The commands of ``day`` run in ``folder``, and ``say`` gets progress."""
         self._day = day
         self._folder = folder
         self._watched = watched
@@ -43,10 +43,10 @@ class Player:
         self._say = say
 
     async def play(self, scene: OwnScene | UsualScene) -> Result:
-        """Play ``scene``; how it was answered.
+        """Run ``scene`` and return its result.
 
         Raises:
-            CommandError: it has left something broken.
+            CommandError: The scenario left the fleet broken.
         """
         meter = Meter(self._watched.paths, self._day.requests, self._folder)
         await meter.begin()
@@ -59,13 +59,13 @@ class Player:
         return Result(judge(scene, played, self._watched.alarms), await meter.end())
 
     async def end_standing(self) -> None:
-        """End what a day that was cut off has left behind."""
+        """Undo a fault that an interrupted soak test left active."""
         undo = self._kept.sofar.standing
         if undo:
             self._say(f"the last day was cut off; ending what it left: {undo}")
             await self._undo(undo)
 
-    # --- scenes -----------------------------------------------------------------------------------
+    # --- scenarios --------------------------------------------------------------------------------
 
     async def _quiet(self, happen: Callable[[], Coroutine[None, None, str]]) -> Played:
         began_ms = now_ms()
@@ -75,7 +75,10 @@ class Player:
         return Played(began_ms, ended_ms, now_ms(), why_not=why_not)
 
     async def _happen(self, scene: OwnScene) -> str:
-        """Something ordinary: for as long as its command takes, and with an ``end`` for as long as it lasts."""
+        """Run a fault-free scenario and return an error message, or an empty string.
+
+        With an ``end`` command it stays active for ``lasts_s``. Otherwise it ends when its command does.
+        """
         if not scene.end:
             return (await shell.run(scene.begin, self._folder, scene.lasts_s)).objection
         async with self._undone(scene):
@@ -85,10 +88,10 @@ class Player:
         return ran.objection
 
     async def _break(self, scene: OwnScene) -> Played:
-        """Have something break, and take it out again.
+        """Inject a fault, wait for the swarm's response, and remove the fault.
 
         Raises:
-            CommandError: it cannot be taken out.
+            CommandError: Users are still affected after the fault was removed.
         """
         users = Users(scene.works or self._day.works, self._folder)
         if not await users.served_within(WELL_WITHIN_S):
@@ -108,7 +111,7 @@ class Player:
                 await asyncio.wait([looking])
             ended_ms = now_ms()
         if not await users.served_within(WELL_WITHIN_S):
-            # All that follows would be told of a fleet that is still broken.
+            # Stop, because all later scenarios would run on a broken fleet.
             raise CommandError(
                 f"{scene.name} was ended, and users are still not served: mend that, then give the same "
                 f"command again; its end is: {scene.end or 'none'}"
@@ -118,7 +121,7 @@ class Player:
         return Played(began_ms, ended_ms, now_ms(), hurt_ms, well, ran.objection)
 
     async def _until_answered(self, scene: OwnScene, began_ms: int) -> None:
-        """Wait until it is clear what comes of it, for as long as it may last."""
+        """Wait until the swarm's response is clear, for at most the scenario's ``lasts_s``."""
         since_ms: list[int] = []
 
         def is_answered() -> bool:
@@ -134,7 +137,7 @@ class Player:
 
     @asynccontextmanager
     async def _undone(self, scene: OwnScene) -> AsyncGenerator[None]:
-        """End ``scene`` after the block, whatever becomes of it, of this process or of the machine."""
+        """Run the scenario's ``end`` command after the block, even if this process or machine crashes."""
         self._kept.stand(scene.end)
         async with shell.guarding(scene.end, self._folder):
             try:
@@ -145,12 +148,12 @@ class Player:
     async def _undo(self, line: str) -> None:
         ran = await shell.run(line, self._folder, END_WITHIN_S) if line else None
         if ran is not None and ran.objection and (ran.said or ran.code is None):
-            # Often no harm: the swarm may have started what this starts.
+            # Often harmless: the swarm may already have started the service.
             self._say(f"  at its end {ran.objection}")
         self._kept.stand("")
 
     async def _calm(self) -> None:
-        """Wait until nothing is open, and nothing late can come."""
+        """Wait until no incident is open and the time for late reports has passed."""
         ended_ms = now_ms()
 
         def is_calm() -> bool:
@@ -164,22 +167,25 @@ class Player:
 
 
 class Users:
-    """Whether users are served, by the word of the fleet's owner."""
+    """A check of whether users are served, using the soak test's ``works`` command."""
 
     def __init__(self, works: str, folder: Path) -> None:
         self.asked = bool(works)
         self.hurt_ms = 0
-        """When they were last served before they were not, so that nobody is flattered; 0 while they are."""
+        """Time of the last successful check before the first failure, or 0 if none failed.
+
+        Using the earlier time never understates the outage.
+        """
         self._works = works
         self._folder = folder
 
     async def served(self) -> bool:
-        """Whether they are now."""
+        """Check whether users are served now."""
         ran = await shell.run(self._works, self._folder, LOOK_WITHIN_S)
         return ran.code == 0
 
     async def served_within(self, within_s: float) -> bool:
-        """Whether they are, sooner or later; where nobody can say, they count as served."""
+        """Wait up to ``within_s`` for users to be served. Without a command, assume that they are."""
         deadline = asyncio.get_running_loop().time() + within_s
         while self.asked and not await self.served():
             if asyncio.get_running_loop().time() >= deadline:
@@ -188,7 +194,7 @@ class Users:
         return True
 
     async def until_hurt(self, served_ms: int) -> None:
-        """Look until they are not served, who were at ``served_ms``."""
+        """Check repeatedly until the first failure. ``served_ms`` is the last known healthy time."""
         while self.asked:
             looked_ms = now_ms()
             if not await self.served():

@@ -1,4 +1,4 @@
-"""What happens on an ordinary day, scene by scene: the owner's own from a file, and what every fleet has (pure)."""
+"""Soak test scenarios: custom ones from a file and built-in ones for every fleet. No I/O."""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -19,55 +19,59 @@ Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
 Line = Annotated[str, msgspec.Meta(max_length=4_000)]
 LASTS_S = 120.0
 AFTER_S = 20.0
-"""What is noticed late is noticed by then: pages are asked every few seconds."""
+"""Default wait for late reports after a scenario. Health checks run every few seconds."""
 PEOPLE, ITSELF, RESTART = "people", "itself", "restart"
 REPAIRS = frozenset({"restart-service", "roll-back", "end-session", "flush-cache", *map(str, Knob)})
-"""By their names in the catalogue; a file may write ``restart`` for the first."""
+"""Repair names as in the action catalog. A file may shorten ``restart-service`` to ``restart``."""
 
 
 class Scene(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that happens, and what a good answer to it is."""
+    """A soak test scenario and the response that is expected from the swarm."""
 
     name: Name
     about: str = ""
-    """In a few words, for people."""
+    """A short description for display."""
     quiet: bool = False
-    """Whether nothing is broken: whoever raises an alarm, does so in vain."""
+    """Whether the scenario has no fault, so that any incident is a false alarm."""
     planned: bool = False
-    """Quiet, and announced as planned work: an alarm is no harm, an action is."""
+    """Whether it is fault-free work in a maintenance window. Incidents are allowed; actions are not."""
     blame: str | tuple[str, ...] = ()
-    """Services any of which is rightly blamed."""
+    """The services that count as a correct root cause."""
     mends: str | tuple[str, ...] = ()
-    """``restart`` or another repair of one of them, ``people``, or ``itself``; several where each is right."""
+    """The remedies that count as correct.
+
+    Each is ``restart`` or another repair of a blamed service, ``people`` (escalation) or ``itself``
+    (self-recovery).
+    """
     lasts_s: Seconds = LASTS_S
-    """How long it may last; a fault is taken out earlier once it is clear what came of it."""
+    """Maximum duration. A fault is removed earlier once the outcome is clear."""
 
     @property
     def blamed(self) -> tuple[str, ...]:
-        """``blame`` as a list."""
+        """``blame`` as a tuple."""
         return (self.blame,) if isinstance(self.blame, str) else self.blame
 
     @property
     def remedies(self) -> tuple[str, ...]:
-        """``mends`` as a list."""
+        """``mends`` as a tuple."""
         return (self.mends,) if isinstance(self.mends, str) else self.mends
 
     def mended_by(self, action: str, service: str) -> bool:
-        """Whether this action of the catalogue's, on this service, is a remedy."""
+        """Check whether the catalog action ``action`` on ``service`` is an acceptable remedy."""
         named = {"restart-service" if it == RESTART else it for it in self.remedies}
         return action in named and service in self.blamed
 
 
 class OwnScene(Scene, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One that the fleet's owner wrote down, with the shell commands that begin and end it."""
+    """A user-defined scenario with the shell commands that start and end it."""
 
     begin: Line
     end: Line = ""
     works: Line = ""
-    """Exit code 0 while users are served; in place of the day's own."""
+    """A command that exits with 0 while users are served. It overrides the file's ``works``."""
 
     def __post_init__(self) -> None:
-        """Refuse what nobody could judge."""
+        """Reject scenarios whose expectations are missing, contradictory or unknown."""
         if self.quiet or self.planned:
             if self.blamed or self.remedies:
                 raise ValueError(
@@ -85,44 +89,44 @@ class OwnScene(Scene, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Usual(StrEnum):
-    """What every fleet that is watched can go through."""
+    """The kinds of built-in scenarios, which apply to any monitored fleet."""
 
     RESTART = "restart"
-    """By whatever runs the service."""
+    """A service is restarted through its orchestrator."""
     WORK = "work"
-    """The same, announced by ``main.py pause``."""
+    """A service is restarted during a maintenance window set by ``main.py pause``."""
     AGENT = "agent"
-    """An agent of the swarm ends, and is started anew."""
+    """An agent is terminated and restarts."""
     ENGINE = "engine"
-    """The engine starts anew, and all agents with it."""
+    """The engine restarts, together with all agents."""
 
 
 class UsualScene(Scene, frozen=True, kw_only=True):
-    """One that needs no lines in a file."""
+    """A built-in scenario that needs no configuration."""
 
     usual: Usual
     service: str = ""
 
 
 class Day(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The whole file."""
+    """The contents of a soak test file."""
 
     scene: tuple[OwnScene, ...] = ()
     works: Line = ""
-    """Exit code 0 while users are served: it shows that a fault took effect, and that it is over."""
+    """A command that exits with 0 while users are served. It detects the start and end of impact."""
     requests: Line = ""
-    """Prints how many requests the watched side has had from the swarm so far."""
+    """A command that prints how many requests the fleet has received from the swarm so far."""
     without: tuple[str, ...] = ()
-    """Of what every fleet has, what is left out here."""
+    """Names of the built-in scenarios to skip."""
     after_s: Seconds = AFTER_S
-    """For how long after each scene late news of it is awaited, at the least."""
+    """Minimum time to wait for late incident reports after each scenario."""
 
 
 def read_day(text: str) -> Day:
-    """The day that a file describes.
+    """Parse the text of a soak test file.
 
     Raises:
-        Malformed: it is wrong; says where and what to do.
+        Malformed: The file is invalid. The message gives the location and the fix.
     """
     try:
         return msgspec.convert(parsed(text), Day)
@@ -131,7 +135,7 @@ def read_day(text: str) -> Day:
 
 
 def usual_scenes(manifest: Manifest, settings: Settings) -> list[UsualScene]:
-    """What a fleet with these ``settings`` goes through without a word in any file."""
+    """Return the built-in scenarios for a fleet with these ``settings``."""
     local = on_this_machine(settings.resources)
     names = [it.name for it in manifest.service if it.name in local]
     found = [
@@ -141,7 +145,7 @@ def usual_scenes(manifest: Manifest, settings: Settings) -> list[UsualScene]:
         )
         for name in names
     ]  # fmt: skip
-    # Work is planned where it costs least: not where users ask first, nor where data is.
+    # Do maintenance on the least critical service: avoid the entry service and stateful ones.
     spared: set[str] = {it.name for it in manifest.service if it.stateful}
     spared.add(settings.promise.service if settings.promise is not None else entry_of(manifest))
     by_cost = sorted(names, key=lambda it: (it in spared, len(manifest.callers_of(it))))
@@ -165,10 +169,10 @@ def usual_scenes(manifest: Manifest, settings: Settings) -> list[UsualScene]:
 
 
 def scenes_of(day: Day, manifest: Manifest, settings: Settings) -> list[OwnScene | UsualScene]:
-    """All scenes of a day: something breaks, then something ordinary happens, in turns.
+    """Return all scenarios of a soak test, with faults and fault-free scenarios interleaved.
 
     Raises:
-        Malformed: two have one name, or a service is not of the fleet.
+        Malformed: Two scenarios have the same name, or a service is not in the fleet.
     """
     usual = usual_scenes(manifest, settings)
     _check(day, manifest, [it.name for it in usual])
@@ -184,7 +188,7 @@ def scenes_of(day: Day, manifest: Manifest, settings: Settings) -> list[OwnScene
 def _in_turns(
     quiet: Sequence[OwnScene | UsualScene], faults: Sequence[OwnScene]
 ) -> list[OwnScene | UsualScene]:
-    """Both in their own order, spread evenly over the day; it begins with something quiet."""
+    """Merge both lists evenly, keeping the order of each. On a tie, the fault-free one is first."""
     placed = [((at + 0.5) / len(quiet), 0, it) for at, it in enumerate(quiet)]
     placed += [((at + 0.5) / len(faults), 1, it) for at, it in enumerate(faults)]
     ordered = sorted(placed, key=lambda it: it[:2])

@@ -1,4 +1,4 @@
-"""The owner's own commands: begun in a session of their own, so that Ctrl-C ends the day and not its undo."""
+"""Execution of the user's shell commands in their own session, so Ctrl-C cannot abort an undo."""
 
 import asyncio
 import os
@@ -10,20 +10,20 @@ from pathlib import Path
 from typing import NamedTuple
 
 MAX_SAID = 200
-"""Characters of a command's last line that are shown."""
+"""Maximum number of characters shown of a command's last output line."""
 
 
 class Ran(NamedTuple):
-    """How a command ended."""
+    """The result of a shell command."""
 
     code: int | None
-    """None when it took too long."""
+    """The exit code, or None if the command timed out."""
     said: str
-    """The last line that it printed."""
+    """The last line of the command's output."""
 
     @property
     def objection(self) -> str:
-        """Why it counts as failed; empty when it does not."""
+        """A description of the failure, or an empty string if the command succeeded."""
         if self.code is None:
             return "its command took too long"
         return f"its command ended with {self.code}: {self.said}" if self.code else ""
@@ -31,7 +31,7 @@ class Ran(NamedTuple):
 
 @asynccontextmanager
 async def guarding(line: str, folder: Path) -> AsyncGenerator[None]:
-    """Have ``line`` run in ``folder`` if this process dies before the block is over, however it dies."""
+    """Run ``line`` in ``folder`` if this process dies for any reason before the block ends."""
     guard = await asyncio.create_subprocess_exec(
         *("/bin/sh", "-c", 'read -r over || exec /bin/sh -c "$1"', "sh", line),
         cwd=folder,
@@ -44,17 +44,17 @@ async def guarding(line: str, folder: Path) -> AsyncGenerator[None]:
     try:
         yield
     finally:
-        # Only we hold the other end: with us it closes, and nobody says that it is over.
+        # If this process dies, the pipe closes without this message and the guard runs the command.
         guard.stdin.write(b"over\n")
         await guard.communicate()
 
 
 async def run(line: str, folder: Path, within_s: float) -> Ran:
-    """Run ``line`` in ``folder``; what it leaves in the background goes on.
+    """Run the shell command ``line`` in ``folder``. Its background processes keep running.
 
-    One that takes too long, or is interrupted, is ended with all that it began.
+    On timeout or cancellation, its whole process group is killed.
     """
-    # A file and no pipe: what goes on in the background may hold it for as long as it likes.
+    # Use a file rather than a pipe, because background processes may keep it open indefinitely.
     with tempfile.TemporaryFile() as output:
         process = await asyncio.create_subprocess_exec(
             *("/bin/sh", "-c", line),

@@ -1,4 +1,4 @@
-"""What watching takes of the watched services: their processor time with the swarm, and while it is stopped (a shell)."""
+"""Measurement of monitoring overhead: the services' CPU use with the swarm running and paused."""
 
 import asyncio
 import os
@@ -20,23 +20,23 @@ from lab.day.observed_run import pids_of
 
 STRETCH_S = 30.0
 PAIRS = 4
-"""Of stretches, one with the swarm and one without, in turn: so both meet the same visitors."""
+"""Pairs of intervals with and without the swarm. They alternate so that both see similar traffic."""
 SETTLES_S = 5.0
-"""After each change, which is no part of either."""
+"""Unmeasured settling time after each pause or resume."""
 MINUTES = round(2 * PAIRS * (STRETCH_S + SETTLES_S) / 60)
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class Strain(msgspec.Struct, frozen=True):
-    """Processor time of the watched services, as a share of one core."""
+    """CPU use of the monitored services, as a fraction of one core."""
 
     watched: float
     alone: float
-    """While the swarm was stopped."""
+    """CPU use while the swarm was paused."""
 
     @property
     def in_words(self) -> str:
-        """One line for people."""
+        """A one-line summary for display."""
         times = f", {self.watched / self.alone:.2f} times as much" if self.alone else ""
         return (
             f"watching costs the services {100 * (self.watched - self.alone):.1f} % of one core: they take "
@@ -45,10 +45,10 @@ class Strain(msgspec.Struct, frozen=True):
 
 
 async def measure(paths: RunPaths, bindings: Mapping[str, LocalBinding]) -> Strain:
-    """Have the swarm of the run at ``paths`` stop and go on, and see what its services take.
+    """Pause and resume the swarm at ``paths`` repeatedly and measure the services' CPU use.
 
     Raises:
-        CommandError: no process of them is known here.
+        CommandError: No process of a monitored service was found on this machine.
     """
     used = {True: 0.0, False: 0.0}
     for _ in range(PAIRS):
@@ -69,7 +69,7 @@ async def _stretch(bindings: Mapping[str, LocalBinding]) -> float:
 
 
 async def _services(bindings: Mapping[str, LocalBinding]) -> list[int]:
-    """The first process of each service that runs on this machine."""
+    """Return the main PID of each service that runs on this machine."""
     found = []
     for binding in bindings.values():
         with suppress(Unreadable):
@@ -81,8 +81,8 @@ async def _services(bindings: Mapping[str, LocalBinding]) -> list[int]:
 
 @asynccontextmanager
 async def stopped(paths: RunPaths) -> AsyncGenerator[None]:
-    """Stop the whole swarm for the block, as a machine that sleeps would; it goes on however this one ends."""
-    # The engine first and last: it would replace an agent that stands still.
+    """Pause all swarm processes during the block. They resume even if this process dies."""
+    # Pause the engine first and resume it last, or it would replace the paused agents.
     pids = with_children(pids_of(paths))
     again = list(reversed(pids))
     async with shell.guarding(f"kill -CONT {' '.join(map(str, again))}", paths.root):
@@ -100,7 +100,7 @@ def _send(pids: Sequence[int], number: signal.Signals) -> None:
 
 
 def with_children(pids: Sequence[int]) -> list[int]:
-    """These processes and all that they have begun, parents first."""
+    """Return ``pids`` and all their descendants, parents first."""
     found = list(dict.fromkeys(pids))
     for pid in found:
         with suppress(OSError):
@@ -111,11 +111,11 @@ def with_children(pids: Sequence[int]) -> list[int]:
 
 
 def _processor_s(pids: Sequence[int]) -> float:
-    """What they have used so far, with all that they have begun, also where that has ended."""
+    """Return the CPU seconds used by ``pids`` and their descendants, including exited ones."""
     ticks = 0
     for pid in with_children(pids):
         with suppress(OSError):
-            # Its name is any bytes, and may end within a letter.
+            # Read bytes, because the process name may be truncated in the middle of a character.
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
             ticks += sum(map(int, fields[11:15]))
     return ticks / _TICKS

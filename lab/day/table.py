@@ -1,4 +1,4 @@
-"""A day in one table and a line below it, to be read in two minutes (pure)."""
+"""The results table and summary of a soak test. No I/O."""
 
 from collections.abc import Iterator, Sequence
 from statistics import median
@@ -16,16 +16,16 @@ _GLYPHS = {True: "✓", False: "✖", None: "○"}
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """What watching took while scenes were played."""
+    """The swarm's CPU time and request count while scenarios ran."""
 
     span_s: float = 0.0
     processor_s: float = 0.0
     counted_s: float = 0.0
-    """For how long of it the watched side's requests were counted."""
+    """The part of ``span_s`` during which the swarm's requests to the fleet were counted."""
     requests: int = 0
 
     def __add__(self, other: "Cost") -> "Cost":
-        """Both together."""
+        """Return the sum of both costs."""
         return Cost(
             self.span_s + other.span_s,
             self.processor_s + other.processor_s,
@@ -35,7 +35,7 @@ class Cost(msgspec.Struct, frozen=True):
 
 
 def table_lines(results: Sequence[Judged]) -> Iterator[str]:
-    """One line for each scene, below their heading."""
+    """Yield a header line and one line per scenario."""
     rows = [HEAD, *map(_row, results)]
     widths = [max(len(row[at]) for row in rows) for at in range(len(HEAD))]
     for row in rows:
@@ -55,7 +55,7 @@ def _row(it: Judged) -> tuple[str, ...]:
 
 
 def ending_of(it: Judged) -> str:
-    """What came of a scene, in words."""
+    """Return a short description of a scenario's outcome."""
     words = [str(it.answer)]
     if it.quiet and it.answer is Answer.VAIN:
         words = [counted(it.in_vain, "alarm") + " in vain"] if it.in_vain else []
@@ -71,7 +71,7 @@ def ending_of(it: Judged) -> str:
 
 
 def summary_lines(results: Sequence[Judged], cost: Cost) -> Iterator[str]:
-    """The whole day in a few words: first what was wrong."""
+    """Yield a summary of the soak test, with the failures first."""
 
     def count(*answers: Answer) -> int:
         return sum(it.answer in answers for it in results)

@@ -1,4 +1,4 @@
-"""What happens to every fleet: its services are restarted by what runs them, the swarm by itself (a shell)."""
+"""Execution of the built-in soak test scenarios: restarts of services, agents and the engine."""
 
 import asyncio
 import shlex
@@ -24,13 +24,13 @@ BACK_WITHIN_S = 90.0
 ORDERED_WITHIN_S = 60.0
 RESTARTED_WITHIN_S = 120.0
 NO_RUN = Generation(0, 0, "-")
-"""People restart whichever run there is."""
+"""Placeholder process instance, because a manual restart applies to whichever one is running."""
 NO_RELEASE = ""
-"""The engine starts anew with the one that is on disk, whichever that is."""
+"""An empty release makes the engine restart with the release that is on disk."""
 
 
 class Usually:
-    """Plays scenes that need no lines in a file."""
+    """Runner for the built-in soak test scenarios."""
 
     def __init__(self, watched: ObservedRun, settings: Settings, folder: Path) -> None:
         self._watched = watched
@@ -38,7 +38,7 @@ class Usually:
         self._folder = folder
 
     async def play(self, scene: UsualScene) -> str:
-        """Have it happen; why it did not, empty when it did."""
+        """Run ``scene``. Return an error message, or an empty string on success."""
         try:
             match scene.usual:
                 case Usual.RESTART:
@@ -53,7 +53,7 @@ class Usually:
             return str(error)
 
     async def _restart(self, service: str) -> str:
-        """Restart ``service``; Ctrl-C waits, since what is stopped has to be started again."""
+        """Restart ``service``. Ctrl-C waits for the restart, so the service is not left stopped."""
         restarting = asyncio.ensure_future(self._have_restarted(service))
         try:
             return await asyncio.shield(restarting)
@@ -77,7 +77,7 @@ class Usually:
             await self._main("resume", service)
 
     async def _main(self, *words: str) -> str:
-        """What people type."""
+        """Run a ``main.py`` command on the instance. Return an error message or an empty string."""
         line = shlex.join(
             [sys.executable, str(MAIN), *words, "--run-dir", str(self._watched.paths.root)]
         )
@@ -102,7 +102,7 @@ class Usually:
         return {name: it.pid for name, it in self._watched.processes().items() if name in known}
 
     async def _until_back(self, before: dict[str, int]) -> str:
-        """Wait for new processes in place of those ``before``, and for a swarm that is ready."""
+        """Wait until the agents in ``before`` have new PIDs and the swarm is ready."""
 
         def is_back() -> bool:
             now = self._agents()

@@ -1,1 +1,1 @@
-"""Recorded incidents through the same senses as live ones, on a virtual clock."""
+"""Evaluation by replaying recorded incidents through the production detectors in virtual time."""

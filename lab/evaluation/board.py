@@ -1,9 +1,9 @@
-"""How lone series are scored on NAB's board, in sample and on kinds of series left out (pure).
+"""Numenta Anomaly Benchmark (NAB) scores for single series, in sample and held out. No I/O.
 
-An alarm in a labelled window earns the more the earlier it comes, each one outside costs, and so
-does a window without any (Lavin & Ahmad, ICMLA 2015): 0 is a judge that never speaks, 100 a perfect
-one. The board chooses the threshold on the very series that it scores. Series of one kind are
-alike, so here each kind is also judged with what was chosen on the other kinds.
+An alarm in a labeled window earns more the earlier it comes. Alarms outside windows and missed
+windows cost points (Lavin & Ahmad, ICMLA 2015). A detector that never alarms scores 0, and a
+perfect one scores 100. NAB chooses the threshold on the series that it scores. Because series of
+one kind are similar, each kind is also scored here with a threshold chosen on the other kinds.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,7 +18,7 @@ Floats = NDArray[np.float64]
 
 
 class Profile(NamedTuple):
-    """What mistakes cost, in perfect detections."""
+    """A NAB cost profile: the cost of a false alarm and a miss, relative to a perfect detection."""
 
     name: str
     false_alarm: float
@@ -33,36 +33,36 @@ PROFILES = (
 
 
 class Points(NamedTuple):
-    """What some series earn at every threshold."""
+    """The raw NAB score of a set of series at every threshold."""
 
     thresholds: Floats
-    """Falling, from one above all scores."""
+    """Thresholds in descending order. The first is above all anomaly scores."""
     earned: Floats
     windows: int
     silent: float
-    """What a judge earns who never speaks."""
+    """The raw score of a detector that never alarms."""
 
     def at(self, threshold: float) -> float:
-        """What is earned when all scores from ``threshold`` on are alarms."""
+        """Return the raw score if every anomaly score of at least ``threshold`` raises an alarm."""
         return float(self.earned[np.count_nonzero(self.thresholds >= threshold) - 1])
 
     @property
     def best(self) -> tuple[float, float]:
-        """The most that can be earned, and the threshold that earns it."""
+        """The highest raw score and the threshold that achieves it."""
         place = int(self.earned.argmax())
         return float(self.earned[place]), float(self.thresholds[place])
 
 
 class Standing(NamedTuple):
-    """A share of what a perfect judge earns, in percent."""
+    """A detector's NAB score as a percentage of a perfect detector's."""
 
     in_sample: float
     left_out: float | None
-    """None where all series are of one kind."""
+    """The held-out score, or None if all series are of the same kind."""
 
 
 def points(all_series: Sequence[Series], profile: Profile) -> Points:
-    """What these series earn together."""
+    """Return the combined raw score of the series at every threshold."""
     steps = [_steps(series, profile) for series in all_series]
     windows = sum(step.windows for step in steps)
     scores = np.concatenate([np.full(1, np.inf), *(step.scores for step in steps)])
@@ -70,15 +70,16 @@ def points(all_series: Sequence[Series], profile: Profile) -> Points:
     order = np.argsort(-scores, kind="stable")
     scores = scores[order]
     earned = np.cumsum(gains[order])
-    # Equal scores become alarms together.
+    # Samples with equal scores cross the threshold together.
     ends = np.flatnonzero(np.append(scores[1:] != scores[:-1], True))
     return Points(scores[ends], earned[ends], windows, -profile.miss * windows)
 
 
 def standing(variants: Sequence[Mapping[str, Sequence[Series]]], profile: Profile) -> Standing:
-    """How one judge stands, of which there may be ``variants``; each has its series by kind.
+    """Return a detector's NAB score. Each of its ``variants`` maps a kind to its scored series.
 
-    Variant and threshold are chosen together: in sample on all series, else on the other kinds.
+    The variant and threshold are chosen together: on all series for the in-sample score, and on the
+    other kinds for the held-out score.
     """
     every = [points([s for each in v.values() for s in each], profile) for v in variants]
     windows, silent = every[0].windows, every[0].silent
@@ -103,7 +104,7 @@ def _share(earned: float, perfect: int, silent: float) -> float:
 class _Steps(NamedTuple):
     scores: Floats
     gains: Floats
-    """What each row adds once the threshold has come down to its score."""
+    """The change in raw score when the threshold drops to each sample's anomaly score."""
     windows: int
 
 
@@ -129,5 +130,5 @@ def _steps(series: Series, profile: Profile) -> _Steps:
 
 
 def _fall(place: Floats) -> Floats:
-    """NAB's sigmoid: near 1 at -1, 0 at 0, -1 far behind."""
+    """Apply NAB's scaled sigmoid: about 1 at -1, 0 at 0, and -1 for large positive values."""
     return np.where(place > 3.0, -1.0, 2.0 / (1.0 + np.exp(5.0 * np.minimum(place, 3.0))) - 1.0)

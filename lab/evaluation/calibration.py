@@ -1,7 +1,7 @@
-"""Whether answers are right as often as they say, on systems that the fit has not seen (pure).
+"""Calibration of diagnosis confidence, tested on held-out systems. No I/O.
 
-Confidence is fitted to what was right: two numbers, slope and intercept of its log odds (Platt
-1999). Said with .8, an answer should be right eight times in ten.
+A diagnosis with confidence 0.8 should be right eight times in ten. A slope and an intercept for the
+log odds are fitted to the observed accuracy (Platt 1999).
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,34 +15,34 @@ from lab.evaluation.truth import Case, Said, shares_of
 
 SURE = 0.8
 PRIOR = 0.1
-"""Of a slope of 1 and an intercept of 0: what is said already, where little speaks against it."""
+"""Strength of the prior toward slope 1 and intercept 0, which leaves confidence unchanged."""
 ROUNDS = 1_000
 _MOST_ODDS = 30.0
 
 
 class Fit(NamedTuple):
-    """What turns said log odds into right ones."""
+    """The slope and intercept that turn reported log odds into calibrated ones."""
 
     slope: float = 1.0
     intercept: float = 0.0
 
     def of(self, confidence: float) -> float:
-        """The probability that an answer with this confidence is right."""
+        """Return the calibrated probability that an answer with this confidence is right."""
         odds = self.intercept + self.slope * _log_odds(confidence)
         return 1.0 / (1.0 + exp(-max(-_MOST_ODDS, min(_MOST_ODDS, odds))))
 
 
 class Sure(NamedTuple):
-    """How many answers of one system were sure, and how many of these were right."""
+    """The number of high-confidence answers for one system, and how many were right."""
 
     system: str
     answers: int
     right: float
     said: int
-    """Answers given with ``SURE`` or more."""
+    """Number of answers with a reported confidence of at least ``SURE``."""
     said_right: float
     fitted: int
-    """The same once confidence is fitted on the other systems."""
+    """Number of answers that reach ``SURE`` after calibration on the other systems."""
     fitted_right: float
 
 
@@ -52,7 +52,7 @@ class _Answer(NamedTuple):
 
 
 def calibration(cases: Sequence[Case], lines: Mapping[str, Said]) -> tuple[list[Sure], Fit]:
-    """A row for each system, fitted on the others; and the fit on all of them."""
+    """Return one row per system, calibrated on the other systems, and the fit on all systems."""
     answered = [case for case in cases if _answer(case, lines) is not None]
     rows = []
     for fold in folds(answered):
@@ -68,7 +68,7 @@ def calibration(cases: Sequence[Case], lines: Mapping[str, Said]) -> tuple[list[
 
 
 def fitted(answers: Sequence[tuple[float, float]]) -> Fit:
-    """Slope and intercept by penalised maximum likelihood; ``answers`` are confidence and right."""
+    """Fit slope and intercept to (confidence, correctness) pairs by penalized maximum likelihood."""
     if not answers:
         return Fit()
     odds = np.array([_log_odds(confidence) for confidence, _ in answers])
@@ -76,7 +76,7 @@ def fitted(answers: Sequence[tuple[float, float]]) -> Fit:
     features = np.stack((odds, np.ones(len(odds))), axis=1)
     usual = np.array(Fit())
     found = usual.copy()
-    # No probability bends the likelihood more than this: steps that never overshoot (Böhning 1992).
+    # An upper bound on the likelihood's curvature, so steps never overshoot (Böhning 1992).
     curve = features.T @ features / 4.0 + PRIOR * np.eye(2)
     for _ in range(ROUNDS):
         probable = 1.0 / (1.0 + np.exp(-np.clip(features @ found, -_MOST_ODDS, _MOST_ODDS)))
@@ -90,7 +90,7 @@ def _answers(cases: Sequence[Case], lines: Mapping[str, Said]) -> list[_Answer]:
 
 
 def _answer(case: Case, lines: Mapping[str, Said]) -> _Answer | None:
-    """None where nothing was to be named, or nothing was."""
+    """Return the confidence and correctness of a diagnosis, or None if there is none to score."""
     said = lines.get(case.recording.id)
     if said is None or not said.ranking or case.truth.rows is not None:
         return None

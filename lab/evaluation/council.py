@@ -1,10 +1,9 @@
-"""Five agents instead of one perfect window: each sees the recording through eyes of its own (pure).
+"""Diagnosis by five agents that each see a degraded copy of the recording. No I/O.
 
-Each loses a fifth of the metric samples, sees all of them up to two samples late, and lacks one
-kind of telemetry where there are several; its losses are its own, drawn from a seed. What they say
-is merged (``engine.diagnosis.merging``). With a traitor, the first agent lies as well as one can
-who knows the rule and what the others say: it names, of all services, the one that makes the
-merged ranking worst.
+Each agent loses a random, seeded fifth of the metric samples and receives the rest up to two steps
+late. Some also lack logs or spans. Their rankings are merged by ``engine.diagnosis.merging``.
+Optionally the first agent is Byzantine: it knows the merge rule and the other rankings, and names
+the service that damages the merged ranking most.
 """
 
 import random
@@ -25,7 +24,7 @@ MOST_LAG = 2
 
 
 class Eyes:
-    """One agent's own view of a recording."""
+    """One agent's degraded view of a recording."""
 
     def __init__(self, recording: Recording, place: int) -> None:
         self._history = History(recording.services, recording.calls, recording.changes)
@@ -35,7 +34,7 @@ class Eyes:
         self._late: deque[Told] = deque()
 
     def see(self, now_s: float, records: Sequence[Told]) -> None:
-        """Take in what of ``records`` reaches this agent, when it reaches it."""
+        """Ingest ``records`` with this agent's sample loss, delay and missing telemetry type."""
         for record in records:
             if isinstance(record, Point):
                 if self._random.random() >= LOST_SHARE:
@@ -46,7 +45,7 @@ class Eyes:
             self._history.add(self._late.popleft())
 
     def opinion(self, question: Question) -> dict[str, float]:
-        """What this agent's own diagnosis says."""
+        """Return this agent's own diagnosis as a score per service."""
         found = find(
             self._history, question.since_s, question.now_s, question.page, told=question.told
         )
@@ -54,7 +53,7 @@ class Eyes:
 
 
 class Council:
-    """Watches through five pairs of eyes, and diagnoses by merging what they say."""
+    """An evaluation method that merges the diagnoses of five agents with degraded views."""
 
     scores: Sequence[float] = ()
 
@@ -63,13 +62,13 @@ class Council:
         self._traitors = traitors
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """Let every agent look."""
+        """Pass the records to every agent. This method never raises alarms."""
         for eyes in self._eyes:
             eyes.see(now_s, points)
         return ()
 
     def diagnose(self, history: History, question: Question) -> Answer:
-        """The merged ranking; the history of the perfect window is not looked at."""
+        """Return the merged ranking of the agents. The undegraded ``history`` is ignored."""
         honest = [eyes.opinion(question) for eyes in self._eyes[self._traitors :]]
         opinions = honest
         if self._traitors:
@@ -85,10 +84,9 @@ class Council:
 def worst_lie(
     honest: Sequence[dict[str, float]], services: Sequence[str], f: int
 ) -> dict[str, float]:
-    """The opinion that moves the merged ranking furthest from what the honest agents alone say.
+    """Return the Byzantine opinion that most reduces the lead of the honest agents' top suspect.
 
-    It names one service that is not their first, wherever that pushes their first down most, and
-    keeps silent about the first itself.
+    It names one other service and omits the top suspect.
     """
     first = next(iter(merged(honest, min(f, (len(honest) - 1) // 2))), "")
     lies = [{service: 1.0} for service in services if service != first]

@@ -1,8 +1,8 @@
-"""A recording of a live fleet, judged by the brains that judge it live (pure).
+"""Replay of a live fleet's recording through the agents' detection and diagnosis. No I/O.
 
-What our own recorder cut goes back into a window (``engine.telemetry.records_to_observations``), at which
-detection and diagnosis look once a second as an agent does: so yesterday's incident is tomorrow's
-test of the very code that met it.
+The records are converted back into a sliding window (``engine.telemetry.records_to_observations``)
+and evaluated once a second, as in an agent. A past incident thereby becomes a regression test for
+the code that handled it.
 """
 
 from engine.agents.aftermath import LEAST_RECOVERY_MS
@@ -27,28 +27,28 @@ from lab.evaluation.senses import Alarm, Answer, Ranked
 
 LOOK_EVERY_MS = 1_000
 MOST_LOOKS = 60
-"""On end, while nothing comes."""
+"""Maximum number of consecutive evaluations during a gap in the recording."""
 
 
 class _Incident:
-    """One that is open: what it is about, and what it explains."""
+    """An open incident and the scope of anomalies that it explains."""
 
     def __init__(self, opened_ms: int, everybody: frozenset[ServiceName]) -> None:
         self.opened_ms = self.since_ms = opened_ms
-        """``since_ms``: when a cause was last named for it. Agents judge a recovery anew from each such step."""
+        """``since_ms`` is the time of the latest diagnosis. Agents restart the recovery check from it."""
         self.is_diagnosed = False
-        # Before anybody has named a cause it may be anything.
+        # Until it is diagnosed, the incident may involve any service.
         self.scope = Scope(frozenset(), everybody, everybody)
 
     def blame(self, service: ServiceName, manifest: Manifest, now_ms: int) -> None:
-        """It is about ``service`` from now on, and shows at all that call it."""
+        """Make ``service`` the root cause and limit the scope to it and its callers."""
         self.is_diagnosed, self.since_ms = True, now_ms
         shows_at = frozenset({service, *manifest.callers_of(service)})
         self.scope = Scope(frozenset({service}), frozenset({service}), shows_at)
 
 
 class FleetDetector:
-    """One agent's eyes on a recorded fleet."""
+    """A single agent's detection and diagnosis, applied to a recorded fleet."""
 
     def __init__(self, recording: Recording) -> None:
         self._recording = recording
@@ -63,10 +63,10 @@ class FleetDetector:
         self._uneasy_ms: int | None = None
         self._open: list[_Incident] = []
         self.answer: Answer | None = None
-        """The diagnosis of the first incident, once it was conclusive."""
+        """The first conclusive diagnosis, or None until there is one."""
 
     def take(self, record: Told) -> list[Alarm]:
-        """The incidents that open until this record comes, and by it."""
+        """Advance time to ``record``, ingest it, and return the incidents opened meanwhile."""
         now_ms = round(known_at_s(record) * 1_000)
         found = self._looks_until(now_ms)
         for seen in self._converter.take(record):
@@ -76,7 +76,7 @@ class FleetDetector:
         return found
 
     def _looks_until(self, now_ms: int) -> list[Alarm]:
-        """Look as often as an agent does, whether anything comes or not."""
+        """Evaluate once a second up to ``now_ms``, as an agent does even without new data."""
         since_ms = max(self._looked_ms, now_ms - MOST_LOOKS * LOOK_EVERY_MS)
         found = []
         for at_ms in range(since_ms + LOOK_EVERY_MS, now_ms + 1, LOOK_EVERY_MS):
@@ -85,7 +85,7 @@ class FleetDetector:
         return found
 
     def _look(self, now_ms: int) -> list[Alarm]:
-        """What an agent would do (``engine.agents.mind``), as far as no other agent has a part in it."""
+        """Evaluate once, like ``engine.agents.mind`` but without the steps that need other agents."""
         for incident in list(self._open):
             if not incident.is_diagnosed:
                 self._diagnose(incident, now_ms)
@@ -93,8 +93,8 @@ class FleetDetector:
             if recovered(self._window, self._manifest, since_ms, now_ms, about):
                 self._open.remove(incident)
                 self._closed_ms = now_ms
-        # A replay may close an incident later than the swarm did, just as the next one begins:
-        # what failed since the calm that closed it is of the next.
+        # A replay may close an incident later than the swarm did, just as the next one starts.
+        # Failures after the healthy period that closed it belong to the next incident.
         over_ms = max(0, self._closed_ms - LEAST_RECOVERY_MS)
         seen = [
             anomaly
@@ -116,13 +116,13 @@ class FleetDetector:
         return [Alarm(now_ms / 1e3, worst.signal.service, worst.signal.kind, score)]
 
     def _acted_ms(self, incident: _Incident) -> int:
-        """When the last thing was done about it: what callers tell of a time before that is no news."""
+        """Return the time of the latest diagnosis or restart. Older errors do not affect recovery."""
         statuses = [self._window.status(name) for name in incident.scope.causes]
         runs = [status.generation for status in statuses if status is not None]
         return max([incident.since_ms, *(run.started_ms for run in runs if run is not None)])
 
     def _diagnose(self, incident: _Incident, now_ms: int) -> None:
-        """Answer when the ranking is as conclusive as the swarm wants it after so long."""
+        """Diagnose ``incident`` if the top hypothesis reaches the swarm's time-dependent threshold."""
         waited_ms = now_ms - incident.opened_ms
         elsewhere = frozenset[ServiceName]().union(*(it.scope.causes for it in self._open))
         among = frozenset(spec.name for spec in self._manifest.service) - elsewhere
@@ -142,7 +142,7 @@ class FleetDetector:
         self.answer = Answer(tuple(ranking), ranking[0].score, self._culprit(ranking[0].service))
 
     def _culprit(self, service: str) -> str | None:
-        """The release that the suspect's trouble followed, if the status knows one."""
+        """Return the suspect's latest release, ``none`` if it had no change, or None if unknown."""
         status = self._window.status(service)
         if not self._recording.changes or status is None:
             return None
@@ -150,14 +150,14 @@ class FleetDetector:
 
 
 def _is_as_it_came(record: Told) -> bool:
-    """Whether agents got a record itself, not something that it was made from."""
+    """Check whether agents received ``record`` directly, not an observation it was derived from."""
     return isinstance(record, Span) or (
         isinstance(record, Point) and not is_observation(record.metric)
     )
 
 
 def _manifest_of(recording: Recording) -> Manifest:
-    """The fleet as far as its recording says: whoever is called by nobody is called from outside."""
+    """Build a manifest from a recording. Services without callers become entry points."""
     called = {callee for _, callee in recording.calls}
     entries = [name for name in recording.services if name not in called]
     calls = [(OUTSIDE, name) for name in entries] + list(recording.calls)

@@ -1,8 +1,8 @@
-"""Which recordings a choice may look at, so that it is judged on systems it has not seen (pure).
+"""Cross-validation splits, so that tuned settings are scored on unseen systems. No I/O.
 
-Recordings of one system are alike: what was chosen on some of them does well on the others too. So
-whatever is chosen or fitted is chosen on the other systems (leave one group out); where a question
-has been put to one system only, on one half of its recordings, and the other half judges it.
+Recordings of one system are similar, so settings are chosen on the other systems (leave one group
+out). If there is only one system, half of its recordings are used for tuning and the other half for
+scoring.
 """
 
 from collections.abc import Sequence
@@ -15,23 +15,23 @@ SEED = 7
 
 
 class Fold(NamedTuple):
-    """Recordings that judge a choice, and those that it was made on."""
+    """A cross-validation fold: the test recordings and the recordings used for tuning."""
 
     system: str
     judged: tuple[Case, ...]
     chosen_on: tuple[Case, ...]
     is_half: bool = False
-    """Whether both are of one system."""
+    """Whether the test and tuning recordings come from the same system."""
 
 
 def system_of(set_name: str, set_names: Sequence[str]) -> str:
-    """The system that a set is of: the sets ``shop`` and ``shop-busy`` are of one, ``shop``."""
+    """Return the system of a data set. ``shop`` and ``shop-busy`` both belong to ``shop``."""
     begins = [name for name in set_names if set_name == name or set_name.startswith(f"{name}-")]
     return min(begins, key=len, default=set_name)
 
 
 def folds(cases: Sequence[Case]) -> list[Fold]:
-    """One for each system, in the order in which they come."""
+    """Return one fold per system, in order of first appearance."""
     names = sorted({case.set_name for case in cases})
     systems = {name: system_of(name, names) for name in names}
     found = []
@@ -43,7 +43,7 @@ def folds(cases: Sequence[Case]) -> list[Fold]:
 
 
 def _halves(fold: Fold) -> Fold:
-    """The same system's recordings in two halves, drawn by their ids."""
+    """Split one system's recordings into two halves by a hash of their IDs."""
     drawn = sorted(fold.judged, key=lambda case: _draw(case.recording.id))
     half = len(drawn) // 2
     return Fold(fold.system, tuple(drawn[half:]), tuple(drawn[:half]), is_half=True)

@@ -1,4 +1,4 @@
-"""The ways to sense, by name: the engine's own, and the baselines it is compared with."""
+"""The evaluation methods by name: the engine's own and the baselines."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -18,17 +18,17 @@ from lab.evaluation.signs import Signs, undiagnosed
 
 
 class Unwatched:
-    """Opens no incident and warns of nothing: for methods that only diagnose."""
+    """A detector that never raises an alarm or forecast, for methods that only diagnose."""
 
     scores: Sequence[float] = ()
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """Say nothing."""
+        """Ignore the records and report nothing."""
         return ()
 
 
 def unwatched(recording: Recording) -> Unwatched:
-    """A detector that never speaks."""
+    """Return a detector that never reports anything."""
     return Unwatched()
 
 
@@ -43,7 +43,7 @@ _SIGNS = Method("signs", "all that they take for a sign of trouble", Signs, undi
 
 
 def _baseline(name: str, summary: str, diagnose: Diagnose) -> Method:
-    """A method that only diagnoses."""
+    """Build a method that diagnoses but does not detect."""
     return Method(name, summary, unwatched, diagnose)
 
 

@@ -1,4 +1,4 @@
-"""The engine's own detector over a recording: what is strange, and what is on its way to a limit."""
+"""The engine's anomaly detection and forecasting, adapted to run on a recording."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -21,19 +21,19 @@ from lab.evaluation.promises import BURNING, Promises
 from lab.evaluation.senses import Alarm, Answer, Forecast, Question, Ranked
 
 LONE_DIGITS = 5.0
-"""Of a lone signal: the improbability, in digits, of all its judgements together."""
+"""Alarm threshold for a single series: the combined anomaly score, as -log10 of a probability."""
 LOOK_EVERY_S = 5.0
 
 
 class LoneSignal:
-    """Every sample judged by its own signal's past alone, where there is one signal only."""
+    """A detector for a single series that scores each sample against the series' own history."""
 
     def __init__(self) -> None:
         self._strangeness, self._excursions = Strangeness(), Excursions()
         self.scores: list[float] = []
 
     def take(self, point: Point) -> Alarm | None:
-        """Judge one sample; an alarm when a new excursion goes over the threshold."""
+        """Score one sample. Return an alarm if a new excursion reaches the threshold."""
         score = self._excursions.new(self._strangeness.score(point.value))
         self.scores.append(score)
         if score < LONE_DIGITS:
@@ -42,7 +42,7 @@ class LoneSignal:
 
 
 class System:
-    """The metrics, spans and logs of many services, correlated into incidents."""
+    """A detector that correlates the metrics, spans and logs of many services into incidents."""
 
     def __init__(self, recording: Recording) -> None:
         self._detector = Detector(recording.services, recording.calls, recording.step_s)
@@ -50,22 +50,22 @@ class System:
         self._promises = Promises(recording.objective) if recording.objective else None
         self._looked_s = float("-inf")
         self.history: History | None = None
-        """With which it reads along."""
+        """The history that feeds this detector, or None if records are passed in directly."""
 
     def read_along(self, history: History) -> None:
-        """Judge what ``history`` takes in, as that has read it."""
+        """Take the input from ``history``, reusing its parsed logs and spans."""
         self._detector.read_along(history)
         self.history = history
 
     def take(self, point: Told) -> None:
-        """Take one point in."""
+        """Ingest one record."""
         if self.history is None:
             self._detector.take(point)
         if self._promises is not None and isinstance(point, Span):
             self._promises.add(point)
 
     def look(self, now_s: float) -> list[Alarm]:
-        """The incidents that what has come in opens."""
+        """Evaluate the data ingested so far and return the newly opened incidents."""
         opened = self._opened(now_s, self._detector.metrics_off())
         if now_s - self._looked_s >= LOOK_EVERY_S:
             self._looked_s = now_s
@@ -85,12 +85,13 @@ class System:
 
 
 class OwnDetector:
-    """Detection and prediction over one recording."""
+    """The engine's detection and forecasting for one recording."""
 
     def __init__(self, recording: Recording) -> None:
         self._fleet = FleetDetector(recording) if recording.fleet is not None else None
-        """The live brains, where our own recorder cut this from a live fleet."""
-        # One service with one signal has no like to be compared with: it is its own only measure.
+        """The agents' live logic, used if our own recorder made the recording from a live fleet."""
+        # A single service with one series has no peers, so it is compared only with its own
+        # history.
         is_lone = len(recording.services) == 1 and self._fleet is None
         self._lone = LoneSignal() if is_lone else None
         self._name: tuple[str, str] | None = None
@@ -103,21 +104,22 @@ class OwnDetector:
 
     @property
     def scores(self) -> Sequence[float]:
-        """One for each sample of a lone signal; empty when there are several."""
+        """The anomaly score of each sample for a single series. Empty if there are several series."""
         return self._lone.scores if self._lone else ()
 
     def read_along(self, history: History) -> None:
-        """Use what ``history`` makes of the points; a fleet's window has a history of its own."""
+        """Take input from ``history``, except for a fleet, whose window has its own history."""
         if self._fleet is None and self._lone is None:
             self._system.read_along(history)
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """What these points are reason to say."""
+        """Ingest the records and return the resulting alarms and forecasts."""
         said: list[Alarm | Forecast] = []
         for point in points:
             if isinstance(point, Point):
                 said += self._of_one(point)
-                # What earlier releases recorded says so by its metrics only.
+                # Fleet recordings from earlier releases can be recognized only by their metric
+                # names.
                 if (
                     self._fleet is None
                     and point.metric[:5] == "link_"
@@ -135,7 +137,7 @@ class OwnDetector:
         return [*said, *self._system.look(now_s)]
 
     def diagnose(self, history: History, question: Question) -> Answer:
-        """What broke: as the live brains said when they knew, else by the whole history."""
+        """Return the live logic's diagnosis if it has one, or else diagnose from the full history."""
         told = self._fleet.answer if self._fleet is not None else None
         return told or own_diagnosis(history, question)
 
@@ -154,14 +156,14 @@ class OwnDetector:
 
 
 def watch(recording: Recording) -> OwnDetector:
-    """A detector that has seen nothing yet."""
+    """Create a new detector for ``recording``."""
     return OwnDetector(recording)
 
 
 def own_diagnosis(
     history: History, question: Question, weights: Mapping[Ground, float] = GROUND_WEIGHT
 ) -> Answer:
-    """The engine's diagnosis."""
+    """Diagnose the root cause with the engine's own method."""
     found = find(
         history,
         question.since_s,

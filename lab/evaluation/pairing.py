@@ -1,10 +1,11 @@
-"""Results compared pair by pair, with bootstrap intervals, per system, per kind and pooled (pure).
+"""Paired comparison of methods with bootstrap intervals, per system, kind and pooled. No I/O.
 
-A measure is a ratio of sums over recordings. Both methods are drawn with the same recordings
-(paired bootstrap, Efron & Tibshirani 1993), set by set, so that easy and hard recordings cancel.
-Where there are several variants of our own, each system is judged with the one that did best on the
-others (``lab.evaluation.folds``). We are compared with the baseline that did best on the very system,
-which favours the baseline; what it would be worth chosen as ours is stands beside it.
+A measure is a ratio of sums over recordings. Both methods are resampled with the same recordings
+within each data set (paired bootstrap, Efron & Tibshirani 1993), so differences in difficulty
+cancel out. If our method has several variants, each system is scored with the variant that did best
+on the other systems (``lab.evaluation.folds``). The baseline is the one that did best on that same
+system, which favors the baseline. The score of the best baseline from the other systems is also
+shown.
 """
 
 from collections import Counter, defaultdict
@@ -21,42 +22,42 @@ DRAWS = 4_000
 SEED = 7
 Floats = NDArray[np.float64]
 Lines = Mapping[str, Said]
-"""Of one method, by recording."""
+"""The results of one method, keyed by recording ID."""
 CONSTANT, CHANCE = "constant list", "chance"
 POOLED = "all sets"
 
 
 class Pair(NamedTuple):
-    """One row of the table."""
+    """One row of the comparison table: our method against the best baseline."""
 
     group: str
-    """A system, a set or a kind within it, or all."""
+    """The recordings that the row covers: a system, one of its data sets or fault kinds, or all."""
     n: int
     own: float
     baseline: float
     name: str
-    """Of the baseline, which is the system's best."""
+    """Name of the best baseline for this system."""
     difference: float
     low: float
     high: float
-    """95 % interval of the difference, own less baseline, the better way round up."""
+    """Upper end of the 95 % interval of the difference. Positive means that our method is better."""
     constant: float | None
     chance: float | None
     elsewhere: float = np.nan
-    """Of the baseline that is the best of the other systems."""
+    """Score of the baseline that did best on the other systems."""
     variant: str = ""
-    """Of ours, chosen on the other systems."""
+    """Name of our variant, chosen on the other systems."""
 
 
 class Gate(NamedTuple):
-    """One demand of a measure, and whether it holds."""
+    """A pass criterion for a measure and whether it is met."""
 
     words: str
     holds: bool
 
 
 def constant_lists(cases: Sequence[Case]) -> dict[str, Said]:
-    """For each recording the culprits of its system's other recordings, most frequent first."""
+    """Build a baseline that ranks services by how often they caused the system's other faults."""
     names = sorted({case.set_name for case in cases})
     systems = {name: system_of(name, names) for name in names}
     lines = {}
@@ -74,7 +75,7 @@ def constant_lists(cases: Sequence[Case]) -> dict[str, Said]:
 
 
 def chances(cases: Sequence[Case]) -> dict[str, Said]:
-    """For each recording all of its services alike."""
+    """Build a baseline that gives all services of a recording the same score."""
     return {
         case.recording.id: Said(
             case.recording.id, ranking=tuple(Named(name, 1.0) for name in case.recording.services)
@@ -90,16 +91,17 @@ def table(
     baselines: Mapping[str, Lines],
     chosen_by: Measure,
 ) -> list[Pair]:
-    """Rows for each system, each set and kind in it, and all together; none where nothing is measured.
+    """Return comparison rows for each system, its data sets and fault kinds, and all systems.
 
-    ``own`` holds variants of our own by name. ``chosen_by`` says which method does best.
+    ``own`` maps variant names to our results, and ``chosen_by`` selects the best methods. The list
+    is empty if ``measure`` applies to no recording.
     """
     if not _of(measure, cases):
         return []
-    # What chooses may look at recordings that this measure has nothing to say about.
+    # Selection may use recordings to which ``measure`` does not apply.
     found = folds(_of(chosen_by, cases))
     if max(len(own), len(baselines)) == 1 and found[0].is_half:
-        # Nothing is chosen: all may judge.
+        # There is nothing to select, so all recordings can be used for scoring.
         found = [Fold(found[0].system, found[0].judged + found[0].chosen_on, ())]
     pick = _Picked(measure, baselines, _beside(cases), {}, {}, {}, {}, {})
     for fold in found:
@@ -128,7 +130,7 @@ def _beside(cases: Sequence[Case]) -> dict[str, Lines]:
 
 
 def gates(measure: Measure, rows: Sequence[Pair]) -> list[Gate]:
-    """Better than the best baselines pooled, beyond chance; in no set worse beyond chance."""
+    """Return the gates: significantly better than the baselines pooled, and nowhere worse."""
     sets = [row for row in rows if "/" not in row.group and row.group != POOLED]
     pooled = [row for row in rows if row.group == POOLED] or sets
     found = [
@@ -142,7 +144,7 @@ def gates(measure: Measure, rows: Sequence[Pair]) -> list[Gate]:
 
 
 def _of(measure: Measure, cases: Sequence[Case]) -> list[Case]:
-    """The recordings that a measure is about."""
+    """Return the recordings to which ``measure`` applies."""
     return [case for case in cases if measure.part(case, None) is not None]
 
 
@@ -157,14 +159,14 @@ def _parts(cases: Sequence[Case], measure: Measure, lines: Lines) -> list[Part]:
 
 
 def _best(cases: Sequence[Case], measure: Measure, methods: Mapping[str, Lines]) -> str:
-    """The method that does best on these."""
+    """Return the name of the method that does best on ``cases``."""
     return max(
         methods, key=lambda name: measure.sign * _ratio(_parts(cases, measure, methods[name]))
     )
 
 
 class _Picked(NamedTuple):
-    """A measure, and whose line counts for each recording."""
+    """The results selected for each recording, to be scored by one measure."""
 
     measure: Measure
     baselines: Mapping[str, Lines]
@@ -173,12 +175,12 @@ class _Picked(NamedTuple):
     baseline: dict[str, Said]
     elsewhere: dict[str, Said]
     names: dict[str, str]
-    """Of the baseline, by recording."""
+    """Name of the selected baseline for each recording."""
     variants: dict[str, str]
-    """Of ours."""
+    """Name of our selected variant for each recording."""
 
     def choose(self, fold: Fold, own: Mapping[str, Lines], chosen_by: Measure) -> None:
-        """Take the lines of the methods that do best: ours on what the fold's choice may look at."""
+        """Select the best methods for a fold. Our variant is chosen only on its tuning recordings."""
         baseline = _best(fold.judged, chosen_by, self.baselines)
         variant = _best(fold.chosen_on, chosen_by, own)
         chosen = (
@@ -193,7 +195,7 @@ class _Picked(NamedTuple):
                     kept[name] = lines[name]
 
     def row(self, group: str, cases: Sequence[Case]) -> Pair:
-        """The figures of one group of recordings."""
+        """Return the comparison row for one group of recordings."""
         measure = self.measure
         own = _parts(cases, measure, self.own)
         baseline = _parts(cases, measure, self.baseline)
@@ -228,7 +230,7 @@ def _in_words(names: Mapping[str, str], cases: Sequence[Case]) -> str:
 def _interval(
     own: Sequence[Part], other: Sequence[Part], strata: Sequence[str]
 ) -> tuple[float, float]:
-    """Paired bootstrap 95 % interval of the difference of two ratios, drawn within each stratum."""
+    """Return the stratified paired bootstrap 95 % interval for the difference of two ratios."""
     rng = np.random.default_rng(SEED)
     sums = np.zeros((4, DRAWS))
     columns = np.array([[*a, *b] for a, b in zip(own, other, strict=True)])

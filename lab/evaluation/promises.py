@@ -1,8 +1,8 @@
-"""The promise to users, over a recording: how fast its requests burn the error budget (pure).
+"""SLO burn-rate alerting on a recording. No I/O.
 
-A request is a span without a parent, asked of the service that it entered; it is good when it did not
-fail and was no slower than the objective allows. No recording says what was promised to its users,
-so nothing is judged here unless an objective is declared for the replay.
+A request is a root span and belongs to the service that received it. It is good if it did not fail
+and met the SLO's latency. Recordings contain no SLO, so this runs only if one is given for the
+replay.
 """
 
 from engine.cluster.fleet_manifest import Objective
@@ -11,20 +11,20 @@ from engine.telemetry.records import Span
 
 BURNING = "error budget"
 MOST_ENTRIES = 200
-"""Services that are entered from outside and watched at most: a budget is some 70 kB."""
+"""Maximum number of entry services that are tracked. Each error budget uses about 70 kB."""
 
 
 class Promises:
-    """The error budget of each service that is entered from outside."""
+    """The error budgets of all services that receive external requests."""
 
     def __init__(self, objective: Objective) -> None:
         self._objective = objective
         self._budgets: dict[str, BurnRate] = {}
         self.dropped = 0
-        """Requests of services beyond ``MOST_ENTRIES``."""
+        """Number of requests ignored because ``MOST_ENTRIES`` services were already tracked."""
 
     def add(self, span: Span) -> None:
-        """Count one request; spans come in the order of their ends."""
+        """Count ``span`` if it is a root span. Spans must arrive in order of their end time."""
         if span.parent_id:
             return
         budget = self._budgets.get(span.service)
@@ -37,7 +37,7 @@ class Promises:
         budget.add(span.end_s, int(not is_bad), int(is_bad))
 
     def paging(self) -> list[tuple[str, float]]:
-        """Services whose budget burns so fast that somebody is woken, with the burn rate."""
+        """Return the services whose burn rate is high enough to page, each with that rate."""
         found = []
         for service, budget in self._budgets.items():
             pages = [burning.burn for burning in budget.burning() if burning.rule.page]

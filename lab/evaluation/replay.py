@@ -1,7 +1,7 @@
-"""Plays one recording to the senses, point by point, and writes down what they say.
+"""Replay of one recording through a detection and diagnosis method.
 
-The virtual clock stands at the newest point that could be known; nothing later is in memory yet.
-Diagnosis is asked once for the first incident, when it has had time to show itself.
+The virtual clock is at the newest record, and later records are not yet loaded. Diagnosis runs
+once, for the first incident, after a settling time.
 """
 
 import time
@@ -24,14 +24,14 @@ from lab.evaluation.senses import (
 )
 
 BATCH_S = 5.0
-"""Points of so many seconds come in together, as a scrape or an export brings them."""
+"""Seconds of records that are delivered together, like a scrape or an export."""
 SETTLE_S = 300.0
 SETTLE_STEPS = 5
-"""Diagnosis is asked this long after an incident opened, whichever is longer, or at the end."""
+"""Diagnosis runs after ``SETTLE_S`` or this many steps, whichever is longer, or at the end of the recording."""
 
 
 class Line(msgspec.Struct, omit_defaults=False):
-    """One line of results; see the description of the format for each field."""
+    """The result for one recording, as one line of the results file."""
 
     recording: str
     alarms: list[dict[str, str | float]]
@@ -50,12 +50,13 @@ def play(
     told_s: float | None = None,
     batches_of: Iterable[tuple[float, list[Told]]] | None = None,
 ) -> Line:
-    """What ``method`` makes of ``recording``; ``told_s`` is when its fault began, where told.
+    """Replay ``recording`` with ``method`` and return the result.
 
-    ``batches_of`` it are read from its files, unless somebody has them already.
+    ``told_s`` is the start of the fault, if it is given to the method. ``batches_of`` supplies
+    preloaded batches instead of the recording's files.
 
     Raises:
-        engine.codec.Malformed: a file of the recording is damaged.
+        engine.codec.Malformed: A file of the recording is damaged.
     """
     replay = _Replay(recording, method, told_s)
     for now_s, points in batches_of or batches(recording.points()):
@@ -65,7 +66,7 @@ def play(
 
 
 def batches(points: Iterator[Told]) -> Iterator[tuple[float, list[Told]]]:
-    """The records by the time they came in: (newest time, points); times ascend strictly."""
+    """Group records by arrival time and yield (latest time, records), in ascending order."""
     batch: list[Told] = []
     place, newest_s = None, 0.0
     for point in points:
@@ -99,7 +100,7 @@ class _Replay:
         self._detect_ns = self._diagnose_ns = 0
 
     def take(self, now_s: float, points: Sequence[Told]) -> None:
-        """Give one batch to the senses."""
+        """Pass one batch to the detector, after running the diagnosis if it is due."""
         due_s = self._due_s()
         if due_s is not None and now_s > due_s:
             self._ask(max(due_s, self._noticed_s))
@@ -121,7 +122,7 @@ class _Replay:
                 self._forecasts.append(word)
 
     def _began_s(self) -> float | None:
-        """When the incident that is to be diagnosed began, as far as anybody knows."""
+        """Return the best known start time of the incident to diagnose, or None if there is none."""
         if self._told_s is not None:
             return self._told_s
         if self._recording.page is not None:
@@ -132,7 +133,7 @@ class _Replay:
         return first.at_s if first.since_s is None else first.since_s
 
     def _is_told(self) -> bool:
-        """Whether that is the beginning, not the time when somebody noticed."""
+        """Check whether ``_began_s`` is the fault's start rather than the time of its detection."""
         if self._told_s is not None:
             return True
         return self._recording.page is None and self._alarms[0].since_s is not None
@@ -153,14 +154,14 @@ class _Replay:
         self._diagnose_ns = time.process_time_ns() - began_ns
 
     def end(self) -> None:
-        """The recording is over: whatever has not been asked is asked now."""
+        """Finish the replay, and run the diagnosis if it has not run yet."""
         end_s = self._recording.end_s
         self._heard(self._detector.advance(end_s, ()))
         if self._began_s() is not None and self._answer is None:
             self._ask(end_s)
 
     def line(self) -> Line:
-        """What was said, in the form of the results."""
+        """Return the alarms, diagnosis and timings as a result line."""
         answer = self._answer or Answer()
         scores = list(self._detector.scores)
         assert len(scores) in (0, self._samples), "one score for each sample"

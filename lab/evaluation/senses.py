@@ -1,4 +1,4 @@
-"""What a replay asks of the senses, and what they may answer (pure): engine's own or a baseline's."""
+"""The interface between a replay and a detection or diagnosis method, ours or a baseline."""
 
 from collections.abc import Callable, Sequence
 from typing import Protocol, runtime_checkable
@@ -11,66 +11,66 @@ from engine.telemetry.recording import Recording, Told
 
 
 class Alarm(msgspec.Struct, frozen=True):
-    """An incident was opened."""
+    """A detector's report that it opened an incident."""
 
     at_s: float
     service: str
     metric: str
     score: float
     since_s: float | None = None
-    """When what it is about began, where that can be said better than by ``at_s``."""
+    """Estimated start of the fault, if there is a better estimate than ``at_s``."""
 
 
 class Forecast(msgspec.Struct, frozen=True):
-    """A limit will be passed."""
+    """A prediction that a metric will cross its limit."""
 
     at_s: float
     service: str
     metric: str
     eta_s: float
-    """Seconds from ``at_s`` on."""
+    """Seconds from ``at_s`` until the limit is crossed."""
 
 
 class Detector(Protocol):
-    """Detection and prediction: told of every point as it comes to be known, and of no later one."""
+    """A detection and forecasting method. It receives records in arrival order, never early."""
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """Take in what became known up to ``now_s``; the incidents opened and warnings due now."""
+        """Ingest the records that arrived up to ``now_s`` and return new alarms and forecasts."""
         ...
 
     @property
     def scores(self) -> Sequence[float]:
-        """One anomaly score for each sample so far, in order; empty where none are kept."""
+        """One anomaly score per sample so far, in order. Empty if the detector keeps none."""
         ...
 
 
 class Question(msgspec.Struct, frozen=True):
-    """What diagnosis is asked: what broke, given that something did at about ``since_s``."""
+    """A request to find the root cause of a fault that started at about ``since_s``."""
 
     since_s: float
-    """When trouble began, as far as is known: told, or when the alarm went off."""
+    """The start of the fault if it is known, or else the time of the alarm."""
     now_s: float
     told: bool = False
-    """Whether ``since_s`` is when it began, as told or as estimated; else it is when somebody noticed."""
+    """Whether ``since_s`` is the given or estimated start of the fault, not its detection time."""
     page: Page | None = None
     alarms: tuple[Alarm, ...] = ()
 
 
 class Ranked(msgspec.Struct, frozen=True):
-    """One service in a ranking."""
+    """A service and its score in a root cause ranking."""
 
     service: str
     score: float
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """What diagnosis says; an empty ranking is "no fault found"."""
+    """The result of a diagnosis. An empty ranking means that no fault was found."""
 
     ranking: tuple[Ranked, ...] = ()
     confidence: float = 0.0
-    """Probability that the first of the ranking is the cause."""
+    """Probability that the top-ranked service is the root cause."""
     culprit_ref: str | None = None
-    """The change to blame; ``none`` where no change is; None for no answer."""
+    """The change that caused the fault, ``none`` if no change did, or None if there is no answer."""
 
 
 Diagnose = Callable[[History, Question], Answer]
@@ -78,24 +78,24 @@ Diagnose = Callable[[History, Question], Answer]
 
 @runtime_checkable
 class DiagnosingDetector(Protocol):
-    """A detector that keeps what it saw for itself, and diagnoses by that."""
+    """A detector that diagnoses from the data that it has stored itself."""
 
     def diagnose(self, history: History, question: Question) -> Answer:
-        """What broke."""
+        """Return the root cause diagnosis for ``question``."""
         ...
 
 
 @runtime_checkable
 class ReadingDetector(Protocol):
-    """One that has lines mined and spans joined by the history, as in an agent."""
+    """A detector that uses the history's log templates and joined spans, as in an agent."""
 
     def read_along(self, history: History) -> None:
-        """``history`` takes in every point before ``advance`` is told of it."""
+        """Attach to ``history``, which ingests every record before ``advance`` receives it."""
         ...
 
 
 class Method(msgspec.Struct, frozen=True):
-    """A way to sense: the engine's own, or a published baseline."""
+    """A named detection and diagnosis method: the engine's own or a baseline."""
 
     name: str
     summary: str

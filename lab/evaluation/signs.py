@@ -1,4 +1,4 @@
-"""Every sign of trouble with its strength, so that how strong is enough can be chosen afterwards (pure)."""
+"""A method that reports all anomalies with their strength, for tuning the threshold. No I/O."""
 
 from collections.abc import Sequence
 
@@ -9,11 +9,11 @@ from lab.evaluation.own_detector import LOOK_EVERY_S
 from lab.evaluation.senses import Alarm, Answer, Question
 
 LEAST_STRENGTH = 0.7
-"""Weaker signs are not told; 1 is what opens an incident."""
+"""Weaker anomalies are not reported. A strength of 1 opens an incident."""
 
 
 class Signs:
-    """A detector that tells all that speaks for trouble, and opens no incidents."""
+    """A detector that reports every anomaly instead of opening incidents."""
 
     scores: Sequence[float] = ()
 
@@ -24,7 +24,7 @@ class Signs:
         self._looked_s = float("-inf")
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm]:
-        """The signs that stand now; the score of each is its strength."""
+        """Ingest the records and return the current anomalies, with their strength as the score."""
         for point in points:
             self._detector.take(point)
         signs = list(self._detector.metrics_off())
@@ -35,5 +35,5 @@ class Signs:
 
 
 def undiagnosed(history: History, question: Question) -> Answer:
-    """No answer: a sign is no incident yet."""
+    """Return an empty diagnosis, because an anomaly is not yet an incident."""
     return Answer()

@@ -1,4 +1,4 @@
-"""False alarms of a lone series at the same recall, so that no method's threshold flatters it (pure)."""
+"""False alarm rates on single series at equal recall, independent of thresholds. No I/O."""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -10,11 +10,11 @@ from lab.evaluation.truth import MERGE_S, Case, Said
 
 RECALLS = (0.5, 0.7, 0.8, 0.9)
 PROBATION, MOST_PROBATION = 0.15, 750
-"""Rows of a series that are not judged: NAB's rule (Lavin & Ahmad, ICMLA 2015)."""
+"""Fraction and maximum number of initial rows that NAB does not score (Lavin & Ahmad, ICMLA 2015)."""
 
 
 class Series(NamedTuple):
-    """One series with its scores."""
+    """A single series' anomaly scores and its labeled anomaly windows."""
 
     step_s: float
     scores: NDArray[np.float64]
@@ -22,19 +22,19 @@ class Series(NamedTuple):
 
     @property
     def first(self) -> int:
-        """The first row that is judged."""
+        """Index of the first row that is scored."""
         return min(int(PROBATION * len(self.scores)), MOST_PROBATION)
 
 
 def series_of(case: Case, said: Said | None) -> Series | None:
-    """A lone series and its scores; None where there is none, or no scores."""
+    """Return the scored series of ``case``, or None if it has no labeled windows or no scores."""
     if case.truth.rows is None or said is None or not said.scores:
         return None
     return Series(case.recording.step_s, np.asarray(said.scores), case.truth.rows)
 
 
 def by_kind(cases: Sequence[Case], lines: Mapping[str, Said]) -> dict[str, list[Series]]:
-    """All lone series with scores, by the kind that the truth gives them."""
+    """Return all scored single series, grouped by their kind in the ground truth."""
     found: dict[str, list[Series]] = {}
     for case in cases:
         series = series_of(case, lines.get(case.recording.id))
@@ -44,7 +44,7 @@ def by_kind(cases: Sequence[Case], lines: Mapping[str, Said]) -> dict[str, list[
 
 
 def threshold_for(all_series: Sequence[Series], recall: float) -> float:
-    """The highest threshold at which so large a share of all windows holds an alarm."""
+    """Return the highest threshold at which the fraction ``recall`` of windows has an alarm."""
     peaks = sorted(
         (
             float(series.scores[max(low, series.first) : high + 1].max(initial=-np.inf))
@@ -58,7 +58,10 @@ def threshold_for(all_series: Sequence[Series], recall: float) -> float:
 
 
 def false_alarms(series: Series, threshold: float) -> tuple[int, float]:
-    """Alarms outside of the windows, those of five minutes together as one, and days judged."""
+    """Return the number of alarms outside the labeled windows, and the days that were scored.
+
+    Alarms within five minutes of each other count as one.
+    """
     loud = series.scores >= threshold
     loud[: series.first] = False
     outside = np.ones(len(loud), dtype=bool)

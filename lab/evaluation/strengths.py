@@ -1,6 +1,6 @@
-"""What a detector would have opened, had signs of trouble needed another strength (pure).
+"""Simulation of the incidents that different anomaly strength thresholds would open. No I/O.
 
-So how strong is enough can be chosen on other systems than the one that it is judged on.
+This allows the threshold to be chosen on other systems than the one that is scored.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,11 +11,11 @@ from lab.evaluation.signs import LEAST_STRENGTH
 from lab.evaluation.truth import Case, Said
 
 STRENGTHS = (1.0, 1.1, 0.9, 1.25, 0.8, 1.5, LEAST_STRENGTH)
-"""Nearest to what opens an incident first: of equally good ones the first is taken."""
+"""Candidate thresholds, closest to the default first, because ties go to the first."""
 
 
 def opened(cases: Sequence[Case], signs: Mapping[str, Said]) -> dict[str, dict[str, Said]]:
-    """For each strength, by name, the results of a detector that does not hear weaker signs."""
+    """Return the detection results for each candidate threshold, keyed by a display name."""
     told = [case for case in cases if case.recording.id in signs]
     return {
         f"signs from {strength:g}": {

@@ -1,9 +1,9 @@
-"""What is true of recordings, and how right each line of results is about it.
+"""Ground truth for recordings, and the measures that score results against it.
 
-Nothing that senses may import this: it compares results that are already written. A measure says
-None of a recording that it is not about, whatever was said of it. The rules are
-those of published comparisons: equal scores count with their expected rank, a fault that was not
-answered has rank infinity, alarms within five minutes of the one before are one alarm.
+Detection and diagnosis code must never import this module; it only scores results that are already
+written. A measure returns None for a recording to which it does not apply. The rules follow
+published comparisons: ties count with their expected rank, an undiagnosed fault has infinite rank,
+and an alarm within five minutes of the previous one is merged with it.
 """
 
 import math
@@ -20,23 +20,23 @@ from engine.telemetry.recording import read as read_recording
 
 MERGE_S = 300.0
 WINDOW_S, WINDOW_STEPS = 300.0, 3
-"""After its start a fault counts as detected for so long, whichever is longer."""
+"""An alarm counts as a detection within this many seconds or steps of the fault's start, whichever is longer."""
 MAX_TRUTH_BYTES = 1 << 20
-"""The labelled windows of one series."""
+"""Size limit of a truth file, enough for the labeled windows of one series."""
 MAX_LINE_BYTES = 16 << 20
-"""Of the results about one recording: a score for each moment of a month."""
+"""Size limit of one result line, enough for a score for every sample of a month."""
 KS = (1, 2, 3, 4, 5)
 
 
 class Named(msgspec.Struct, frozen=True):
-    """One entry of a ranking."""
+    """One entry of a root cause ranking in a results file."""
 
     service: str
     score: float
 
 
 class Sounded(msgspec.Struct, frozen=True):
-    """One alarm, or one sign of trouble."""
+    """An alarm or anomaly in a results file."""
 
     t: float
     service: str = ""
@@ -44,7 +44,7 @@ class Sounded(msgspec.Struct, frozen=True):
 
 
 class Warned(msgspec.Struct, frozen=True):
-    """One warning that something runs out."""
+    """A warning in a results file that a metric will reach its limit."""
 
     t: float
     service: str
@@ -52,7 +52,7 @@ class Warned(msgspec.Struct, frozen=True):
 
 
 class Said(msgspec.Struct, frozen=True):
-    """The keys of a line of results that are compared."""
+    """The fields of a result line that are scored."""
 
     recording: str
     alarms: tuple[Sounded, ...] = ()
@@ -64,7 +64,7 @@ class Said(msgspec.Struct, frozen=True):
 
 
 class Truth(msgspec.Struct, frozen=True):
-    """A truth file, as far as it is compared."""
+    """The fields of a ground truth file that are used for scoring."""
 
     fault: bool
     start: float | None = None
@@ -72,15 +72,15 @@ class Truth(msgspec.Struct, frozen=True):
     kind: str | None = None
     culprit_ref: str | None = None
     rows: tuple[tuple[int, int], ...] | None = None
-    """Of a lone series, first and last row of each labelled window."""
+    """For a single series, the first and last row of each labeled window."""
     metric: str | None = None
-    """What reaches its limit."""
+    """The metric that reaches its limit."""
     breach_t: float | None = None
-    """When it does."""
+    """The time at which the metric reaches its limit."""
 
 
 class Case(NamedTuple):
-    """One recording and what is true of it."""
+    """A recording with its ground truth."""
 
     set_name: str
     recording: Recording
@@ -88,12 +88,12 @@ class Case(NamedTuple):
 
     @property
     def kind(self) -> str:
-        """The kind of its fault, in a word."""
+        """The kind of fault, or ``quiet`` if there is none."""
         return (self.truth.kind or "fault") if self.truth.fault else "quiet"
 
 
 class Part(NamedTuple):
-    """What one recording adds to a measure, which is the ratio of two sums."""
+    """One recording's contribution to the numerator and denominator of a measure."""
 
     above: float = 0.0
     below: float = 0.0
@@ -103,10 +103,10 @@ Judge = Callable[[Case, Said | None], Part | None]
 
 
 def read(folder: Path) -> list[Case]:
-    """All recordings below ``folder`` of which the truth is known, set by set.
+    """Load all recordings below ``folder`` that have ground truth, ordered by data set.
 
     Raises:
-        Malformed: a truth file or its recording is damaged.
+        Malformed: A truth file or its recording is damaged.
     """
     cases = []
     for path in sorted(folder.rglob("truth/*.json")):
@@ -121,10 +121,10 @@ def read(folder: Path) -> list[Case]:
 
 
 def read_lines(path: Path) -> dict[str, Said]:
-    """Lines of results, by recording.
+    """Read a results file and return its lines, keyed by recording ID.
 
     Raises:
-        Malformed: the file cannot be read, or is no file of results.
+        Malformed: The file cannot be read or is not a results file.
     """
     try:
         with path.open("rb") as file:
@@ -139,7 +139,7 @@ def read_lines(path: Path) -> dict[str, Said]:
 
 
 def shares_of(ranking: Sequence[Named], wanted: str | None) -> list[float]:
-    """P(rank <= k) for k = 1..5 where equal scores stand in random order."""
+    """Return P(rank of ``wanted`` <= k) for k = 1..5, with ties broken at random."""
     best: dict[str, float] = {}
     for entry in ranking:
         best[entry.service] = max(entry.score, best.get(entry.service, -math.inf))
@@ -176,7 +176,7 @@ def _quiet_when_asked(case: Case, said: Said | None) -> Part | None:
 
 
 def _unasked(part: Judge) -> Judge:
-    """The same, of recordings that come without a page."""
+    """Restrict the scorer ``part`` to recordings that do not include an alert."""
 
     def unasked(case: Case, said: Said | None) -> Part | None:
         return part(case, said) if case.recording.page is None else None
@@ -197,11 +197,11 @@ class _Heard(NamedTuple):
     hit: bool
     false: int
     service_days: float
-    """Without a fault."""
+    """Service-days observed without a fault."""
 
 
 def _heard(case: Case, said: Said | None) -> _Heard | None:
-    """What was noticed; None where a page was given, or there is a lone series."""
+    """Count hits and false alarms. Return None for a single series or if an alert was given."""
     recording, truth = case.recording, case.truth
     if recording.page is not None or truth.rows is not None:
         return None
@@ -236,16 +236,16 @@ def _f1(case: Case, said: Said | None) -> Part | None:
 
 
 class Measure(NamedTuple):
-    """A figure over recordings."""
+    """A quality measure that is computed over a set of recordings."""
 
     name: str
     part: Judge
     sign: int = 1
-    """-1 where less is better."""
+    """-1 if lower is better, and 1 otherwise."""
     leads: bool = False
-    """Whether own has to be better by it, not just no worse."""
+    """Whether our method must beat the baseline on this measure, not just be no worse."""
     is_one_sided: bool = False
-    """Whether who always speaks, or never does, is perfect by it: then it chooses nothing."""
+    """Whether always or never alarming gives a perfect score. Such a measure cannot select methods."""
 
 
 MEASURES: Mapping[str, tuple[Measure, ...]] = {
@@ -264,4 +264,4 @@ MEASURES: Mapping[str, tuple[Measure, ...]] = {
         Measure("AC@1", _unasked(_within(1))),
     ),
 }
-"""By what the results were made for: told when (``--onsets``), or end to end."""
+"""Measures by purpose: diagnosis with a given start time (``--onsets``), or end-to-end detection."""

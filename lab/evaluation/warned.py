@@ -1,7 +1,8 @@
-"""How right warnings before a limit are (pure).
+"""Measures for warnings that a metric will reach its limit. No I/O.
 
-A warning is right when it names what will reach its limit, after that began and early enough to act.
-What comes too late is neither right nor false. Warnings within ten steps are one, said again.
+A warning is correct if it names the right metric, comes after the trend began, and leaves enough
+time to act. A late warning is neither correct nor false. Warnings within ten steps of each other
+count as one.
 """
 
 import math
@@ -11,14 +12,14 @@ from lab.evaluation.truth import Case, Measure, Part, Said
 
 SAME_STEPS = 10
 LEAST_LEAD_S, LEAST_LEAD_STEPS = 60.0, 2
-"""Before the limit is reached, whichever is longer."""
+"""Minimum lead time before the limit is reached, in seconds or steps, whichever is longer."""
 
 
 class _Count(NamedTuple):
     right: bool
     false: int
     metric_days: float
-    """Watched, while nothing was on its way to a limit."""
+    """Metric-days observed while no metric was approaching its limit."""
 
 
 def _count(case: Case, said: Said | None) -> _Count | None:

@@ -1,1 +1,1 @@
-"""The deterministic simulator: a whole cluster in one thread, and one seed decides everything."""
+"""A deterministic consensus simulator: a whole cluster in one thread, driven by one seed."""

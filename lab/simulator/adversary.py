@@ -1,8 +1,8 @@
-"""How a traitor with its own key may behave: each way alters what its honest replica would say.
+"""Attacks by a Byzantine agent, each of which alters the messages of its real replica.
 
-A liar runs the real replica and signs with its own key only. ``alter`` turns one frame to one peer
-into what really goes out; ``noise`` is what it says unasked. Two replicas with one key (twins) and
-lost vote logs need no code here: the cluster starts them.
+The agent runs the real replica and can sign only with its own key. ``alter`` changes each outgoing
+frame per peer, and ``noise`` adds unsolicited frames. Twins (two replicas with one key) and lost
+vote logs are set up by the cluster, not here.
 """
 
 import random
@@ -35,18 +35,18 @@ from engine.vocabulary import AgentId
 from lab.simulator.members import Members
 
 Outgoing = list[tuple[int, bytes]]
-"""Frames with the extra delay that each is given, in ms."""
+"""Outgoing frames, each with an extra delay in milliseconds."""
 
 TWINS = "twins"
 AMNESIAC = "amnesiac"
 TWO_ANSWERS = "two-answers"
 FRAMING = "framing"
 REMEMBERED = 64
-"""Frames that a replaying liar keeps."""
+"""Number of frames that a Byzantine agent keeps for replay attacks."""
 
 
 class Liar:
-    """One traitor: the ways in which it lies now, and what it needs for them."""
+    """The active attacks of one Byzantine agent and the state that they need."""
 
     def __init__(self, members: Members, agent: AgentId, chance: random.Random) -> None:
         self.members = members
@@ -57,14 +57,14 @@ class Liar:
         self.place = members.ids.index(agent)
         self.ways: set[str] = set()
         self.fooled = {peer for peer in members.ids if chance.random() < 0.5}
-        """Peers that are told the other story."""
+        """The peers that receive the conflicting version of a message."""
         self.heard: deque[bytes] = deque(maxlen=REMEMBERED)
         self.made_up: list[bytes] = []
-        """Submissions that it invented, for the checker to know that somebody signed them."""
+        """Submissions that this agent invented, so that the checker treats them as submitted."""
         self._notes: dict[tuple[int, int], bytes] = {}
 
     def alter(self, peer: AgentId, frame: bytes) -> Outgoing:
-        """What goes to ``peer`` in place of ``frame``."""
+        """Return the frames to send to ``peer`` instead of ``frame``."""
         outgoing: Outgoing = [(0, frame)]
         for way in sorted(self.ways & ALTERING.keys()):
             outgoing = [
@@ -75,24 +75,24 @@ class Liar:
         return outgoing
 
     def keep_up(self, constitution: Genesis) -> None:
-        """Lie in the epoch of ``constitution`` from now on."""
+        """Switch to the epoch of ``constitution`` for further attacks."""
         if constitution.epoch != self.committee.epoch:
             self.committee = self.committee.amended(constitution)
             self._notes.clear()
 
     def noise(self, peer: AgentId, view: int, number: int) -> Iterable[bytes]:
-        """What it says to ``peer`` unasked, at a tick."""
+        """Yield the unsolicited frames to send to ``peer`` on this tick."""
         if "flood" in self.ways and self.chance.random() < 0.3:
             yield from (self._spam(view, number) for _ in range(8))
         if "forging" in self.ways and self.chance.random() < 0.3:
             yield self._forged(view, number)
 
     def sign(self, message: Message) -> bytes:
-        """Its own signature, and never another's."""
+        """Sign ``message`` with this agent's own key, the only key that it has."""
         return self.committee.sign(self.signer, message)
 
     def note(self, view: int, number: int) -> bytes:
-        """A submission of its own that no honest replica has seen, one a place."""
+        """Return a submission that no honest replica has seen, one per view and sequence number."""
         kept = self._notes.get((view, number))
         if kept is None:
             counter = 10_000_000 + 100_000 * self.committee.epoch + len(self._notes)
@@ -121,7 +121,7 @@ class Liar:
         return self.sign(vote)
 
     def read(self, frame: bytes) -> tuple[Packet | None, AnyMessage | None]:
-        """A frame opened, as far as it can be: an earlier lie may have spoiled it."""
+        """Decode a frame as far as possible. An earlier attack may have corrupted it."""
         try:
             packet = self.committee.unpack(frame)
             if isinstance(packet, (Vote, Proposal)):
@@ -131,7 +131,7 @@ class Liar:
         return packet, None
 
 
-# --- ways of lying -------------------------------------------------------------------------------
+# --- attacks --------------------------------------------------------------------------------------
 
 
 def _silent(_liar: Liar, _peer: AgentId, _frame: bytes) -> Outgoing:
@@ -179,7 +179,7 @@ def _forged_view_change(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
     if not isinstance(message, ViewChange):
         return [(0, frame)]
     if peer in liar.fooled:
-        # Stale: nothing was ever prepared, and nothing is stable. Nobody can disprove it.
+        # A stale claim that nothing was prepared or stable, which cannot be disproved.
         genesis = StableCheckpoint(0, liar.committee.cluster, ())
         lie = msgspec.structs.replace(message, stable=genesis, prepared=())
     else:
@@ -188,7 +188,7 @@ def _forged_view_change(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
 
 
 def _made_up(liar: Liar, message: ViewChange) -> Prepared:
-    """A proof of something that was never prepared: all of its votes signed by the liar."""
+    """Forge a proof for a batch that was never prepared, signing all votes with the agent's key."""
     view, number = message.view - 1, message.stable.sequence_number + 1
     c, digest = liar.committee, liar.chance.randbytes(32)
     votes = tuple(
@@ -243,4 +243,4 @@ ALTERING: dict[str, Callable[[Liar, AgentId, bytes], Outgoing]] = {
     "replay": _replay,
 }
 WAYS = (*ALTERING, "flood", "forging", TWO_ANSWERS, FRAMING, TWINS, AMNESIAC)
-"""Every way in which a scenario may draw a liar."""
+"""All attacks that a scenario can assign to a Byzantine agent."""

@@ -1,4 +1,4 @@
-"""Virtual time: what is to happen, by when it is due and then in the order of asking."""
+"""An event queue in virtual time. Events run by due time, then in the order they were added."""
 
 import heapq
 from collections import deque
@@ -8,7 +8,7 @@ Action = Callable[[], None]
 
 
 class Agenda:
-    """Actions by the millisecond at which they are due. One millisecond holds many."""
+    """A queue of actions, grouped by the millisecond in which they are due."""
 
     def __init__(self, now_ms: int) -> None:
         self.now_ms = now_ms
@@ -16,7 +16,7 @@ class Agenda:
         self._times: list[int] = []
 
     def at(self, delay_ms: int, action: Action) -> None:
-        """Have ``action`` happen in ``delay_ms``, after all that is due then already."""
+        """Schedule ``action`` in ``delay_ms``, after the actions already due at that time."""
         due_ms = self.now_ms + delay_ms
         actions = self._due.get(due_ms)
         if actions is None:
@@ -26,7 +26,10 @@ class Agenda:
             actions.append(action)
 
     def run(self, for_ms: int, until: Callable[[], bool], every_ms: int) -> bool:
-        """Let time pass; True as soon as ``until`` holds, which is asked at most ``every_ms``."""
+        """Run events for ``for_ms``. Return True as soon as ``until`` holds.
+
+        ``until`` is checked at most once every ``every_ms``, and at the end.
+        """
         end_ms, checked_ms = self.now_ms + for_ms, 0
         while self._times and self._times[0] <= end_ms:
             self.now_ms = self._times[0]

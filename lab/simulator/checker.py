@@ -1,4 +1,4 @@
-"""What must hold at every execution and at every message sent, whatever the faults."""
+"""Safety invariants that are checked on every executed entry and every sent message."""
 
 from contextlib import suppress
 
@@ -21,28 +21,28 @@ _ON_SLOTS = frozenset({"pre-prepare", "prepare", "commit"})
 
 
 class Checker:
-    """Compares every replica with one canonical history."""
+    """An invariant checker that compares every replica with one canonical log."""
 
     def __init__(self, members: Members, settings: Settings, quorum: int | None = None) -> None:
         self._members = members
         self._settings = settings
         self.byzantine: set[AgentId] = set()
-        """The persons who may lie: a traitor's successor is another person."""
+        """The key holders that may be Byzantine. An agent's successor is a different key holder."""
         self.law = Law(members, settings, quorum, self.byzantine)
         self.canonical: dict[int, tuple[bytes, ...]] = {}
         self.submitted: set[bytes] = set()
         self.convicted: set[AgentId] = set()
-        """Of whom an honest replica has reported evidence."""
+        """The agents against which an honest replica has reported evidence."""
         self.equivocated: set[AgentId] = set()
-        """Who really signed two different things about one subject."""
+        """The agents that really signed two conflicting messages."""
         self._votes: dict[tuple[object, ...], bytes] = {}
         self._read: set[bytes] = set()
 
     def executed(self, agent: AgentId, entry: Entry, head: tuple[int, bytes], chain: bytes) -> None:
-        """Agreement, integrity, validity, certificate and chain, at each execution.
+        """Check agreement, integrity, validity, commit certificate and hash chain for an entry.
 
         Raises:
-            Violation: one of them does not hold.
+            Violation: One of these invariants does not hold.
         """
         number, _ = head
         if entry.sequence_number != number + 1:
@@ -65,18 +65,18 @@ class Checker:
     def folded(
         self, agent: AgentId, number: int, told: list[Happening], digest: Digest | None
     ) -> None:
-        """The application came to the same at this entry as everywhere.
+        """Check that the agent's state machine produced the reference result for this entry.
 
         Raises:
-            Violation: it did not.
+            Violation: The results differ.
         """
         self.law.compare(agent, number, told, digest)
 
     def bounded(self, agent: AgentId, replica: Replica) -> None:
-        """A replica keeps no more than it may, whoever sends what.
+        """Check that a replica's stored data stays within its limits, whatever it receives.
 
         Raises:
-            Violation: it keeps more.
+            Violation: A limit is exceeded.
         """
         s = self._settings
         most = {
@@ -91,12 +91,12 @@ class Checker:
                 raise Violation(f"{agent} keeps {kept} {name}, {most[name]} are allowed")
 
     def sent(self, agent: AgentId, frame: bytes, person: AgentId | None = None) -> None:
-        """An honest replica never signs two different votes on one subject, restarts included.
+        """Check that an honest replica never signs conflicting votes, even across restarts.
 
-        ``person`` is who speaks as ``agent``, where it is not the first one.
+        ``person`` identifies the key holder if ``agent`` has been replaced by a successor.
 
         Raises:
-            Violation: it did.
+            Violation: The frame conflicts with an earlier vote or is otherwise illegal.
         """
         if frame in self._read:
             return
@@ -120,7 +120,7 @@ class Checker:
             raise Violation(f"{agent} claims what was never executed")
 
     def _opened(self, agent: AgentId, person: AgentId, frame: bytes) -> AnyMessage | None:
-        """What ``agent`` itself signed in ``frame``, if it did; what is spoiled on the way says nothing."""
+        """Return the message in ``frame`` if ``agent`` validly signed it, or else None."""
         try:
             packet = self.law.epochs.committee.unpack(frame)
             if not isinstance(packet, (Vote, Proposal)):
@@ -138,10 +138,10 @@ class Checker:
         return None
 
     def accused(self, evidence: Evidence) -> None:
-        """Evidence is never about an honest replica, and verifies for anyone.
+        """Check that evidence is verifiable and does not accuse an honest replica.
 
         Raises:
-            Violation: it is, or does not.
+            Violation: The evidence is invalid or accuses an honest replica.
         """
         verifier, window = self._members.verifier, self._settings.window
         for constitution in self.law.epochs.constitutions:
@@ -155,7 +155,7 @@ class Checker:
         self.convicted.add(evidence.culprit)
 
     def counted(self) -> list[tuple[str, int]]:
-        """Every (author, counter) in canonical order, the first occurrence only."""
+        """Return each distinct (author, counter) pair in the order of the canonical log."""
         seen: dict[tuple[str, int], None] = {}
         for number in sorted(self.canonical):
             for frame in self.canonical[number]:

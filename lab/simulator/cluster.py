@@ -1,4 +1,4 @@
-"""A whole cluster in one thread: one seed decides every delay, loss, crash and lie."""
+"""A simulated cluster in one thread. One seed determines every delay, loss, crash and attack."""
 
 import random
 from collections.abc import Callable
@@ -41,18 +41,18 @@ class Cluster:
         self.marks: set[str] = set()
         self._agenda = Agenda(now_ms=1_000_000)
         self.at = self._agenda.at
-        """Have something happen later: in so many ms."""
+        """Schedules an action after a delay in milliseconds."""
         self.on_tick: Callable[[Node], None] = lambda _: None
-        """What the agent on a machine does each tick."""
+        """A callback that runs the agent's logic on a node at each tick."""
         self._twinned = False
-        """Whether any key has two machines."""
+        """Whether any key is used by two nodes."""
         self.ghosts: list[Node] = []
-        """Machines whose key was replaced; nobody has told them."""
+        """Nodes whose key was replaced but that keep running."""
         self.nodes: dict[AgentId, list[Node]] = {it: [Node(self, it)] for it in self.members.ids}
         for agent in self.random.sample(self.members.ids, liars):
             self.turn(agent, TWINS)
         self._waiting: list[Node] = []
-        """Every successor there ever was."""
+        """All successor nodes that were ever created."""
         self.sides = {agent: self.random.randrange(2) for agent in self.members.ids}
         for twins in self.nodes.values():
             self._begin(twins[0])
@@ -61,7 +61,7 @@ class Cluster:
         self.at(self.random.randrange(TICK_MS), partial(self._tick, node))
 
     def turn(self, agent: AgentId, way: str) -> Liar:
-        """Make ``agent`` a traitor, from now on in this way too."""
+        """Make ``agent`` Byzantine and add the attack ``way`` to its behavior."""
         self.checker.byzantine.add(agent)
         first = self.nodes[agent][0]
         if first.liar is None:
@@ -75,19 +75,19 @@ class Cluster:
         return first.liar
 
     def mark(self, what: str) -> None:
-        """Note that something worth counting happened in this run."""
+        """Record a coverage event for this run."""
         self.marks.add(what)
 
     def all_nodes(self) -> list[Node]:
-        """Every node, a liar's twins included."""
+        """Return all nodes, including the twins of Byzantine agents."""
         return [node for twins in self.nodes.values() for node in twins]
 
     def honest(self) -> list[Node]:
-        """The nodes that must agree."""
+        """Return the honest nodes, which must agree."""
         return [twins[0] for twins in self.nodes.values() if twins[0].honest]
 
     def succeed(self, agent: AgentId) -> Node:
-        """Put a machine with a new key beside an agent's; it follows until that is ordered in."""
+        """Start a successor to ``agent`` with a new key. It follows the log until the key is active."""
         successor = Node(self, agent, generation=len(self._waiting) + 1)
         self._waiting.append(successor)
         self.at(TICK_MS, partial(self._wait, successor))
@@ -110,7 +110,7 @@ class Cluster:
 
     @property
     def now_ms(self) -> int:
-        """The time."""
+        """The current virtual time in milliseconds."""
         return self._agenda.now_ms
 
     def _tick(self, node: Node) -> None:
@@ -130,13 +130,13 @@ class Cluster:
                         self._carry(node, peer, frame, 0)
 
     def run(self, for_ms: int, until: Callable[[], bool] = lambda: False) -> bool:
-        """Let time pass; True as soon as ``until`` holds."""
+        """Advance virtual time by up to ``for_ms``. Return True as soon as ``until`` holds."""
         return self._agenda.run(for_ms, until, every_ms=TICK_MS)
 
     # --- messages ----------------------------------------------------------------------------
 
     def post(self, sender: Node, receiver: AgentId, frame: bytes) -> None:
-        """Put a message on the wire; a liar's is what the liar makes of it."""
+        """Send a frame over the network, after applying the sender's attacks if it is Byzantine."""
         if sender.agent == receiver:
             return
         liar = sender.liar or (self._mates(sender)[0].liar if sender.side else None)
@@ -161,7 +161,7 @@ class Cluster:
                     self.at(delay_ms + more_ms, partial(node.hear, event, now_ms))
 
     def _faces(self, sender: Node, receiver: Node) -> bool:
-        # Twins show one face to some and the other to the rest.
+        # Each twin communicates with a different part of the cluster.
         twins = len(self._mates(sender)) > 1, len(self.nodes[receiver.agent]) > 1
         if twins == (True, False):
             return sender.side == self.sides[receiver.agent]
@@ -170,18 +170,18 @@ class Cluster:
         return True
 
     def _mates(self, node: Node) -> list[Node]:
-        """A node and its twin, whether their key still counts or not."""
+        """Return ``node`` and its twin, if any, even if their key has been replaced."""
         now = self.nodes[node.agent]
         return now if node in now else [it for it in self.ghosts if it.person == node.person]
 
     def submit(self, submission: bytes, to: list[Node] | None = None) -> None:
-        """Hand a submission to some nodes."""
+        """Deliver a submission directly to the nodes ``to``, or to all nodes by default."""
         self.checker.submitted.add(submission)
         for node in to or self.all_nodes():
             node.step(Submit(submission))
 
     def publish(self, author: Node, submission: bytes) -> None:
-        """Have an agent's submission go to every replica over the wire, and to its own at once."""
+        """Deliver a submission to its author at once and to the other replicas over the network."""
         self.checker.submitted.add(submission)
         author.step(Submit(submission))
         for receiver in self.members.ids:
@@ -193,15 +193,15 @@ class Cluster:
     # --- faults ------------------------------------------------------------------------------
 
     def crash(self, node: Node) -> None:
-        """Kill a node now."""
+        """Kill a node immediately."""
         node.die()
 
     def restart(self, node: Node) -> None:
-        """Start it from its disk, which was written and read as bytes."""
+        """Restart a node from the bytes on its simulated disk."""
         node.restart()
 
     def heal(self) -> None:
-        """End all faults but the liars."""
+        """Repair the network and restart crashed nodes. Byzantine agents stay Byzantine."""
         self.network = Network()
         for node in self.all_nodes():
             self.restart(node)

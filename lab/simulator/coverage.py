@@ -1,4 +1,4 @@
-"""What a run of many seeds has visited, each with the floor that it must not fall under."""
+"""Coverage of a multi-seed simulation: how often each kind of event occurred."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -13,31 +13,31 @@ KINDS = (
     "membership change",
     "format change",
 )
-"""What must be visited by a tenth of the seeds, or a green run says little."""
+"""Events that must occur in at least a tenth of the seeds for a passing run to be meaningful."""
 
 
 class Coverage:
-    """Counts seeds by what happened in them."""
+    """A counter of the seeds in which each kind of event occurred."""
 
     def __init__(self) -> None:
         self.seeds = 0
         self._counts: Counter[str] = Counter()
 
     def add(self, marks: Iterable[str]) -> None:
-        """Count one seed."""
+        """Record the coverage events of one seed."""
         self.seeds += 1
         self._counts.update(set(marks))
 
     def share(self, kind: str) -> float:
-        """Of all seeds, the part in which ``kind`` happened."""
+        """Return the fraction of seeds in which ``kind`` occurred."""
         return self._counts[kind] / self.seeds if self.seeds else 0.0
 
     def below(self) -> tuple[str, ...]:
-        """The kinds under their floor."""
+        """Return the required kinds of event that occurred too rarely."""
         return tuple(kind for kind in KINDS if self.share(kind) < FLOOR)
 
     def lines(self) -> list[str]:
-        """The table, for people."""
+        """Return the coverage table as lines of text."""
         found = []
         for kind in KINDS:
             held = "" if self.share(kind) >= FLOOR else "  UNDER ITS FLOOR"

@@ -1,14 +1,15 @@
-"""Every state that four replicas can reach, one of them a traitor: an explicit-state model checker.
+"""An explicit-state model checker for four replicas, one of which is Byzantine.
 
-One place of the log, two views, two submissions. The three honest replicas are the real core; the
-traitor says whatever ``Forger`` can. The wire keeps every message for ever and delivers it to anyone
-it is for, at any time, in any order, once or never. Each honest replica may lose patience once.
+The model has one log slot, two views and two submissions. The three honest replicas run the real
+consensus core, and the Byzantine one can send any message that ``Forger`` builds. The network keeps
+every message and may deliver it to its recipients at any time, in any order, once or never. Each
+honest replica may time out once.
 
-Reductions, sound for what is checked. A message that changes nothing others could notice is delivered
-only right before it matters: it waits on the wire just as well. Certificates that prove the same are
-one. An accusation is not followed: that nothing an honest replica signed convicts it is checked for
-all that it signed. And of the two replicas that lead neither view only the first is tried as the
-traitor: the other has the same part.
+Four reductions are used, all sound for the checked properties. A message without a visible effect
+is delivered only just before it matters. Certificates that prove the same thing are merged.
+Accusations are not explored; instead, everything that an honest replica signs is checked not to
+incriminate it. Of the two replicas that lead neither view, only the first is tried as Byzantine,
+because they are symmetric.
 """
 
 from collections import deque
@@ -27,37 +28,38 @@ from lab.simulator.violation import Violation
 
 N, F = 4, 1
 TRAITORS = (0, 1, 2)
-"""Who leads view 0, who leads view 1, and one who leads neither."""
+"""The replicas to try as Byzantine: the primary of view 0, that of view 1, and a backup."""
 TIMEOUT = -1
 Cluster = tuple[int, ...]
-"""A state of each honest replica."""
+"""A cluster state: one state number for each honest replica."""
 
 
 class Explored(msgspec.Struct):
-    """What was found with one traitor."""
+    """The result of model checking with one choice of Byzantine replica."""
 
     traitor: int
     clusters: int = 0
-    """States of the whole cluster."""
+    """Number of distinct cluster states."""
     replicas: int = 0
-    """States of single replicas, those included that a delivery passes through."""
+    """Number of distinct single-replica states, including intermediate ones."""
     transitions: int = 0
     outcomes: dict[str, int] = msgspec.field(default_factory=dict)
-    """States by what was decided in them."""
+    """Number of states for each decided outcome."""
     violation: str = ""
     path: tuple[str, ...] = ()
-    """What led there, one delivery a line."""
+    """The steps that led to the violation, one per line."""
     left: int = 0
-    """States seen whose futures were not tried; 0 where the search is exhaustive."""
+    """Number of states that were found but not expanded. 0 if the search was exhaustive."""
 
 
 class Explorer:
-    """Searches breadth first, so that what it finds is as short as can be."""
+    """A breadth-first model checker, so that counterexamples are as short as possible."""
 
     def __init__(self, traitor: int, quorum: int | None = None, views: int = 2) -> None:
-        """Begin with replica ``traitor`` as the liar; ``quorum`` breaks consensus on purpose.
+        """Set up the search with replica ``traitor`` as the Byzantine one.
 
-        With one of the two ``views`` nobody loses patience.
+        ``quorum`` overrides the quorum size to break consensus on purpose. With ``views`` set to 1,
+        no replica times out.
         """
         self._patience = views > 1
         members = Members(N, F)
@@ -75,7 +77,7 @@ class Explorer:
         self._honest = [
             Futures(self._wire, members, place) for place in range(N) if place != traitor
         ]
-        # Whoever leads view 1 was asked for something else than whoever leads view 0.
+        # The primaries of view 0 and view 1 start with different submissions.
         begun = (it.begin(*(b if it.me == 1 else a)) for it in self._honest)
         self._from: dict[Cluster, tuple[Cluster, int, tuple[int, ...]] | None] = {
             tuple(begun): None
@@ -84,9 +86,9 @@ class Explorer:
     def run(
         self, most: int, tell: Callable[[int, int], None] = lambda _seen, _left: None
     ) -> Explored:
-        """Visit up to ``most`` states of the cluster, or up to the first that must not be.
+        """Visit up to ``most`` cluster states, and stop at the first violation.
 
-        ``tell`` hears now and then how many were seen, and how many of them are still to be tried.
+        ``tell`` is called with the number of states found and the number still to be expanded.
         """
         found, waiting = self.found, deque(self._from)
         here: Cluster = ()
@@ -110,7 +112,7 @@ class Explorer:
         found.clusters, found.replicas = len(self._from), sum(map(len, self._honest))
         return found
 
-    # --- what can happen -----------------------------------------------------------------------
+    # --- transitions ------------------------------------------------------------------------------
 
     def _moves(self, here: Cluster) -> Iterator[tuple[Cluster, int, tuple[int, ...]]]:
         said = frozenset[int]().union(
@@ -126,7 +128,7 @@ class Explorer:
     def _deliveries(
         self, replica: Futures, state: int, words: list[int]
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
-        """Each loud delivery, with the fewest quiet ones before it that make it so."""
+        """Yield each delivery with a visible effect, preceded by the fewest silent ones it needs."""
         me, messages = replica.me, self._wire.messages
         words = [
             it for it in words
@@ -146,7 +148,7 @@ class Explorer:
     def _counted(
         self, replica: Futures, alone: dict[int, Step], together: list[int]
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
-        """Votes that do nothing alone: the pairs that do something, and the threes of other votes."""
+        """Yield the minimal pairs and triples of votes that have a visible effect only together."""
         pairs = set[tuple[int, int]]()
         for first, second in permutations(together, 2):
             step = replica.hears(alone[first].state, second)
@@ -161,7 +163,7 @@ class Explorer:
                 if step.loud:
                     yield step.state, chosen
 
-    # --- what must hold ------------------------------------------------------------------------
+    # --- invariants -------------------------------------------------------------------------------
 
     def _check(self, cluster: Cluster) -> None:
         decided = {
@@ -178,7 +180,7 @@ class Explorer:
         outcome = words[0] if words else "undecided"
         self.found.outcomes[outcome] = self.found.outcomes.get(outcome, 0) + 1
 
-    # --- how it came to that -------------------------------------------------------------------
+    # --- counterexamples --------------------------------------------------------------------------
 
     def _story(self, cluster: Cluster) -> list[str]:
         lines: list[str] = []

@@ -1,7 +1,7 @@
-"""What the simulated agents look after: two services of which one breaks, and the actuator.
+"""The simulator's fleet of two services, one of which can fail, and its actuator.
 
-The actuator is nobody's puppet here either: it follows the canonical log alone, checks each
-certificate itself and does each one once.
+Like the real actuator, this one follows only the canonical log, verifies each certificate and
+executes it at most once.
 """
 
 from dataclasses import dataclass, field
@@ -30,36 +30,36 @@ from lab.simulator.members import BACK, MANIFEST
 ANOMALY = Anomaly(Signal(BACK, SignalKind.LIVENESS), 0, 1000, 20, 990)
 SUSPECT = Hypothesis(BACK, FaultKind.CRASH, 900)
 PLAN_MS = 60_000
-"""How long a plan may be carried out."""
+"""Time for which a plan remains valid."""
 
 
 @dataclass
 class Fleet:
-    """One service that may be broken, by its run."""
+    """The state of the one service that can fail, and the actions taken on it."""
 
     broken_since_ms: int | None = None
     pid: int = 100
     acted: dict[Digest, OutcomeKind] = field(default_factory=dict)
-    """What was done, by certificate."""
+    """The outcome of each executed certificate, keyed by its digest."""
 
     @property
     def generation(self) -> Generation:
-        """The run of the service that may break."""
+        """The current process instance of the service that can fail."""
         return Generation(self.pid, self.pid * 1000, "1.0.0")
 
     def breaks(self, now_ms: int) -> None:
-        """The service stops to answer."""
+        """Make the service stop responding."""
         if self.broken_since_ms is None:
             self.broken_since_ms = now_ms
 
     def repair(self, now_ms: int, law: Law | None = None) -> Plan:
-        """The plan that mends it, as ``law`` has it; without one, as a new cluster would."""
+        """Return the restart plan under the effective policy ``law``, or a new cluster's by default."""
         action = RestartService(BACK, self.generation)
         fleet, catalogue = (law.fleet, law.catalogue) if law else (MANIFEST, NEWEST)
         return plan((action,), SUSPECT, fleet, now_ms + PLAN_MS, catalogue)
 
     def carry_out(self, certificate: Certificate, law: Canon, now_ms: int) -> Acted | None:
-        """As the actuator: obey a certificate that holds, once; None when it must not be obeyed."""
+        """Execute a valid certificate. Return None if it is invalid, expired or already executed."""
         name = certificate_digest(certificate.body)
         newest = law.council.genesis
         if name in self.acted or objection_to(certificate, newest, law.council.verifier):

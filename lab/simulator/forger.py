@@ -1,8 +1,9 @@
-"""All that a traitor can say in two views about one place, with its own key and what it has heard.
+"""Generation of every message that a Byzantine replica can send about one slot in two views.
 
-It votes for anything, shows any view change that it can prove, and as a primary begins the view with
-any quorum of them. What nobody would take (another's signature, an unproved claim) is left out: that
-refusing it changes nothing is tested elsewhere.
+The replica uses its own key and the messages it has seen. It can vote for anything, send any view
+change that it can prove and, as primary, start the view from any quorum of view changes. Messages
+that would be rejected (forged signatures, unproven claims) are omitted; other tests check that
+rejecting them has no effect.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,10 +34,10 @@ PLACE = 1
 
 
 class Forger:
-    """The traitor's words, by number on the wire."""
+    """Generator of the Byzantine replica's possible messages, as message numbers."""
 
     def __init__(self, wire: Wire, signer: Signer, me: int, batches: Sequence[Batch]) -> None:
-        """Speak as replica ``me`` about these ``batches`` and the null batch."""
+        """Generate messages as replica ``me`` about ``batches`` and the null batch."""
         self._wire = wire
         self._signer = signer
         self._me = me
@@ -48,11 +49,11 @@ class Forger:
         self._after: dict[frozenset[int], frozenset[int]] = {}
 
     def digest(self, batch: Batch) -> bytes:
-        """What replicas vote on."""
+        """Return the digest of ``batch``, on which replicas vote."""
         return batch_digest(*self._head, batch)
 
     def words(self, said: frozenset[int]) -> frozenset[int]:
-        """What it can say once the others have said ``said``."""
+        """Return the messages that it can send once the honest replicas have sent ``said``."""
         telling = frozenset(it for it in said if self._tells(it))
         found = self._after.get(telling)
         if found is None:
@@ -67,7 +68,7 @@ class Forger:
             yield number
 
     def _tells(self, number: int) -> bool:
-        """Whether more can be said for it: votes to prepare in view 0, and view changes."""
+        """Check whether a message enables more forgeries: view 0 proposals and prepares, view changes."""
         view, packet = self._wire.view_of[number], decode_packet(self._wire.messages[number].frame)
         if isinstance(packet, Proposal):
             return view == 0
@@ -75,7 +76,7 @@ class Forger:
         message = self._committee.read(packet.frame)
         return (isinstance(message, Prepare) and view == 0) or isinstance(message, ViewChange)
 
-    # --- words ---------------------------------------------------------------------------------
+    # --- messages ---------------------------------------------------------------------------------
 
     def _unasked(self) -> Iterator[Packet]:
         for view in (0, 1):
@@ -88,7 +89,7 @@ class Forger:
                     yield Vote(self._sign(Prepare(*self._head, self._me, view, PLACE, digest)))
                 yield Vote(self._sign(Commit(*self._head, self._me, view, PLACE, digest)))
         for batch in self._batches.values():
-            # Whoever lacks a batch is given it by anybody.
+            # Any replica may supply a batch that another one lacks.
             yield Batches((batch,))
 
     def _proved(self, said: frozenset[int]) -> Iterator[Packet]:
@@ -109,7 +110,7 @@ class Forger:
             yield from self._beginnings(list(chosen))
 
     def _proofs(self, said: frozenset[int]) -> Iterator[tuple[Prepared, ...]]:
-        """The proofs that it can show: none at all, or of whatever was prepared in view 0."""
+        """Yield the proofs that it can present: none, or one for each batch prepared in view 0."""
         yield ()
         primary, needed = self._committee.primary_of(0), self._committee.quorum - 1
         known = [self._read(number) for number in sorted(said | self._always_signed())]
@@ -129,7 +130,7 @@ class Forger:
                 yield (Prepared(headers[0], tuple(chosen)),)
 
     def _beginnings(self, votes: list[tuple[ViewChange, bytes]]) -> Iterator[Packet]:
-        """The view's honest beginning, and one that goes against its own contents."""
+        """Yield a correct NEW-VIEW for ``votes`` and one that contradicts them."""
         votes = sorted(votes, key=lambda it: it[0].replica)
         plan = select([vote for vote, _ in votes], self._committee)
         frames = tuple(frame for _, frame in votes)

@@ -1,7 +1,7 @@
-"""What one replica can become: every state of the real core that some deliveries lead to.
+"""The reachable states of one real replica, for the model checker.
 
-A replica is deterministic, so a step is made once for each state and message and then remembered; a
-state of the whole cluster is no more than one number for each replica.
+A replica is deterministic, so each transition is computed once per state and message and then
+cached. A cluster state is then just one state number per replica.
 """
 
 from typing import NamedTuple
@@ -43,13 +43,13 @@ SETTINGS = Settings(
     in_flight=1, batch_submissions=1, request_timeout_ms=1, longest_tick_ms=PATIENT_MS,
     relay_ms=PATIENT_MS, pace_ms=PATIENT_MS,
 )  # fmt: skip
-"""One batch of one submission at a time; the one tick that a replica gets is its timeout."""
+"""Settings for one single-submission batch at a time. A replica's only tick triggers its timeout."""
 SLOTS = 1
-"""What is said of higher numbers is not delivered."""
+"""Messages about higher sequence numbers are not delivered."""
 
 
 class Message(NamedTuple):
-    """A frame on its way, from whom to whom; nobody in particular is everybody."""
+    """A frame with its sender and its target, which is ``EVERYBODY`` for a broadcast."""
 
     sender: int
     target: int
@@ -60,13 +60,13 @@ EVERYBODY = -1
 
 
 class Step(NamedTuple):
-    """What a delivery makes of a replica."""
+    """The result of delivering one event to a replica."""
 
     state: int
     heard: bool
-    """Whether it changed anything."""
+    """Whether the replica's state changed."""
     loud: bool
-    """Whether others can notice: it spoke, decided, or left or entered a view."""
+    """Whether the effect is visible: the replica sent a message, decided, or left or entered a view."""
 
 
 class _Future(NamedTuple):
@@ -77,23 +77,23 @@ class _Future(NamedTuple):
 
 
 class Wire:
-    """Every message that was ever said, by number."""
+    """A table that assigns a number to every message that was ever sent."""
 
     def __init__(self, committee: Committee) -> None:
-        """Begin with none."""
+        """Create an empty table for the messages of ``committee``."""
         self.committee = committee
         self.messages: list[Message] = []
         self._numbers: dict[Message, int | None] = {}
         self._meanings: dict[tuple[object, ...], int] = {}
         self.view_of: list[int | None] = []
-        """For a vote on a slot, the view in which it counts."""
+        """For each message, the view in which it counts if it is a vote on a slot."""
         self.counted_with: list[object] = []
-        """Votes are counted with those of their kind, for the same, and with no others."""
+        """For each message, a key shared by the votes that count toward the same quorum."""
 
     def number(self, message: Message) -> int | None:
-        """The number of ``message``; None when it is of a kind, or a slot, that is left out.
+        """Return the number of ``message``, or None if its kind or slot is outside the model.
 
-        Messages that prove the same have one number: that of the first.
+        Messages that prove the same thing share the number of the first one.
         """
         if message not in self._numbers:
             self._numbers[message] = self._new(message)
@@ -127,7 +127,7 @@ class Wire:
         return number
 
     def _begins(self, beginning: NewView) -> object:
-        """What a view begins with; nothing, where its beginning goes against its own contents."""
+        """Return the slots that a NEW-VIEW proposes, or None if it contradicts its view changes."""
         try:
             return plan_of(beginning, self.committee, SETTINGS.window).slots
         except Refused:
@@ -135,10 +135,10 @@ class Wire:
 
 
 class Futures:
-    """All that one honest replica was seen to become."""
+    """The states and transitions found so far for one honest replica."""
 
     def __init__(self, wire: Wire, members: Members, me: int) -> None:
-        """Begin with replica ``me``."""
+        """Create the initial state of replica ``me``."""
         self.me = me
         self._wire = wire
         self._notary = Notary(members.genesis, members.verifier, wire.committee.quorum)
@@ -152,7 +152,7 @@ class Futures:
         self._first = _Future(replica, frozenset(), None, timed_out=False)
 
     def begin(self, *submissions: bytes) -> int:
-        """The state in which these wait to be ordered."""
+        """Return the state in which the replica has received ``submissions``."""
         state = self._first
         for submission in submissions:
             after = self._after(state, Submit(submission))
@@ -164,31 +164,32 @@ class Futures:
         return len(self._states)
 
     def said(self, state: int) -> frozenset[int]:
-        """The messages that it has sent."""
+        """Return the messages that the replica has sent in ``state``."""
         return self._states[state].said
 
     def decided(self, state: int) -> tuple[bytes, ...] | None:
-        """The batch that it has executed; None while there is none."""
+        """Return the batch that the replica has executed in ``state``, or None."""
         return self._states[state].decided
 
     def view(self, state: int) -> int:
-        """The view that it is in, or changes to."""
+        """Return the view that the replica is in or is changing to in ``state``."""
         return self._states[state].replica.view
 
     def times_out(self, state: int) -> Step | None:
-        """What it becomes when its patience ends; None where that is beyond the bounds."""
+        """Return the transition for a timeout, or None if a timeout is outside the model's bounds."""
         known = self._states[state]
         if known.timed_out or known.replica.view or not known.replica.entered:
             return None
         return self._step(state, -1)
 
     def hears(self, state: int, message: int) -> Step:
-        """What it becomes when ``message`` arrives."""
+        """Return the transition for the delivery of ``message`` in ``state``."""
         found = self._steps.get((state, message))
         if found is None:
             replica, view = self._states[state].replica, self._wire.view_of[message]
             if view is not None and (view != replica.view or not replica.entered):
-                # Kept until its view is entered, or refused: the wire keeps it as well.
+                # The replica would buffer or reject this vote. The model's network can deliver it
+                # later.
                 found = self._steps[state, message] = Step(state, heard=False, loud=False)
             else:
                 found = self._step(state, message)
@@ -203,7 +204,8 @@ class Futures:
             sender, _, frame = self._wire.messages[message]
             event = Receive(self._ids[sender], frame)
         following = self._after(known, event)
-        # An accusation follows from what was signed, and that is checked; it changes nothing else.
+        # Ignore an accusation: its signed evidence is checked separately, and it has no other
+        # effect.
         number = state if following is None else self._intern(following)
         following = self._states[number]
         before, after = known.replica, following.replica
@@ -252,7 +254,7 @@ class Futures:
         return Message(self.me, target, effect.frame)
 
     def _check_words(self, said: set[int]) -> None:
-        """Of what an honest replica signed, nothing convicts it: no two frames, and no one alone."""
+        """Check that no message or pair of messages from an honest replica incriminates it."""
         words: dict[tuple[object, ...], bytes] = {}
         for number in said:
             packet = decode_packet(self._wire.messages[number].frame)

@@ -1,7 +1,7 @@
-"""A second opinion on commit certificates, sharing no code with the core that made them.
+"""An independent check of commit certificates that shares no code with the consensus core.
 
-It reads MessagePack without the core's types, derives the quorum by trying, and hashes by hand:
-a mistake in the core's own check cannot hide here.
+It decodes MessagePack without the core's types, finds the quorum size by search and computes
+digests itself, so a bug in the core's own check is not repeated here.
 """
 
 import hashlib
@@ -18,15 +18,15 @@ _CERTIFICATE = Domain("incident-commander/1/certificate")
 
 
 def smallest_quorum(n: int, f: int) -> int:
-    """The least q of which any two share an honest replica, found by trying."""
+    """Find the smallest quorum size for which any two quorums share an honest replica."""
     return next(q for q in range(1, n + 1) if 2 * q - n > f)
 
 
 class Notary:
-    """Checks entries and certificates of one cluster."""
+    """An independent verifier for the entries and certificates of one cluster."""
 
     def __init__(self, genesis: Genesis, verifier: Verifier, quorum: int | None = None) -> None:
-        """``genesis`` is the constitution of one epoch."""
+        """Verify against ``genesis``, the configuration of one epoch."""
         self._cluster = genesis.cluster
         self._epoch = genesis.epoch
         self._keys = tuple(member.public_key for member in genesis.agents)
@@ -35,7 +35,7 @@ class Notary:
         self._verifier = verifier
 
     def objection_to_entry(self, entry: Entry) -> str:
-        """Why a quorum did not commit ``entry``; empty when it did."""
+        """Return why ``entry`` lacks a valid commit quorum, or an empty string if it has one."""
         digest = self._digest(entry.batch)
         voters: set[int] = set()
         for frame in entry.commits:
@@ -51,7 +51,7 @@ class Notary:
         return self._too_few(len(voters))
 
     def objection_to_certificate(self, certificate: Certificate) -> str:
-        """Why a quorum did not sign ``certificate``; empty when it did."""
+        """Return why ``certificate`` lacks a valid quorum, or an empty string if it has one."""
         payload = msgspec.msgpack.encode(certificate.body)
         signatures: Mapping[str, bytes] = {
             str(agent): signature for agent, signature in certificate.signatures.items()

@@ -1,4 +1,4 @@
-"""The council's law over the canonical log: one reference fold, and counts kept beside it."""
+"""A reference state machine over the canonical log, with independent vote counts."""
 
 from engine.cluster.charter import Charter
 from engine.consensus.clients import ClientTable
@@ -20,26 +20,26 @@ from lab.simulator.members import Members
 from lab.simulator.violation import Violation
 
 DIGEST_EVERY = 8
-"""Every eighth state is compared whole, every one by what it told."""
+"""Interval in entries at which full state digests are compared. Events are compared at every entry."""
 
 
 class Law:
-    """Folds the canonical log once, and holds every other fold, and each certificate, to it."""
+    """The reference state machine against which all replicas and certificates are checked."""
 
     def __init__(
         self, members: Members, settings: Settings, quorum: int | None, byzantine: set[AgentId]
     ) -> None:
-        """``byzantine`` are persons, and grows."""
+        """Start at genesis. ``byzantine`` is the shared, growing set of Byzantine key holders."""
         self._members = members
         self._quorum = quorum
         self.epochs = members.epochs(settings, quorum)
         self.notaries = [Notary(members.genesis, members.verifier, quorum)]
-        """The independent check of each epoch."""
+        """The independent verifier for each epoch."""
         self._byzantine = byzantine
         self.council: Council = members.council(settings)
         self.clients = ClientTable()
         self.certificates: list[Certificate] = []
-        """Complete ones, in the order of the log."""
+        """The complete certificates, in log order."""
         self.chains: dict[int, bytes] = {}
         """The chain digest after each entry."""
         self._told: dict[int, list[Happening]] = {}
@@ -48,10 +48,10 @@ class Law:
         self._decided: set[tuple[str, int]] = set()
 
     def extend(self, entry: Entry) -> None:
-        """Fold the next canonical entry.
+        """Apply the next entry of the canonical log.
 
         Raises:
-            Violation: a certificate, or a conviction, goes against the law.
+            Violation: A certificate breaks the rules, or an honest agent was quarantined.
         """
         number = entry.sequence_number
         told: list[Happening] = []
@@ -61,7 +61,8 @@ class Law:
             self._count(submission)
             happenings = self.council.apply(number, submission, frame)
             for happening in happenings:
-                # At once: an epoch may end with this entry, and whoever is replaced has accepted all the same.
+                # Check now: the epoch may end with this entry, and a replaced agent's vote must
+                # still count.
                 if happening.kind == "certificate":
                     self._judge(happening)
             told += happenings
@@ -72,7 +73,7 @@ class Law:
             told += self.council.begin(charter)
             for agent, key in charter.agent_keys().items():
                 if before[agent] != key:
-                    # Its successor is somebody else, and answers for itself.
+                    # The successor is a different key holder and casts its own vote.
                     for given in self._answers.values():
                         given.pop(AuthorId(agent), None)
             self.notaries.append(Notary(charter, self._members.verifier, self._quorum))
@@ -88,10 +89,10 @@ class Law:
     def compare(
         self, agent: AgentId, number: int, told: list[Happening], digest: Digest | None
     ) -> None:
-        """Hold an agent's fold of an entry to the reference.
+        """Compare an agent's events and state digest for an entry with the reference.
 
         Raises:
-            Violation: it came to something else.
+            Violation: They differ.
         """
         if told != self._told[number]:
             raise Violation(f"{agent} folds {number} to something else than the others")

@@ -1,4 +1,4 @@
-"""A committee for simulation: keys that cost nothing, a genesis, a small fleet, submissions."""
+"""Simulation fixtures: a committee with cheap keys, a genesis, a small fleet and submissions."""
 
 import hashlib
 from functools import lru_cache
@@ -41,32 +41,32 @@ MANIFEST = Manifest(
     service=(ServiceSpec(FRONT, "http", "1.0.0"), ServiceSpec(BACK, "http", "1.0.0")),
     call=(CallSpec(FRONT, BACK),),
 )
-"""Two services, of which the second can break and be mended."""
+"""A fleet of two services, of which the second can fail and be repaired."""
 MOST_PACKETS = 8_192
-"""Packets that are decoded once for all machines of a simulation."""
+"""Size of the decoded-packet cache that all nodes of a simulation share."""
 
 
 class HashSigner:
-    """A keyed hash in place of Ed25519: 50 times cheaper, and nobody in a simulation forges it."""
+    """A keyed hash that replaces Ed25519. It is 50 times cheaper, and simulations never forge it."""
 
     def __init__(self, seed: bytes) -> None:
         self.public_key = hashlib.blake2b(seed, digest_size=32).digest()
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        """64 bytes that only this key gives for ``payload`` in ``domain``."""
+        """Return a 64-byte keyed hash of ``payload`` in ``domain``."""
         return hashlib.blake2b(domain.encode() + payload, key=self.public_key).digest()
 
 
 class HashVerifier:
-    """Verifies what ``HashSigner`` signs."""
+    """A verifier for ``HashSigner`` signatures."""
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        """Whether ``sign`` made ``signature``."""
+        """Check whether ``signature`` is the ``HashSigner`` signature for this key and payload."""
         return hashlib.blake2b(domain.encode() + payload, key=public_key).digest() == signature
 
 
 class Members:
-    """The keys of everyone in one cluster of ``n``."""
+    """The keys and genesis of a simulated cluster of ``n`` agents."""
 
     def __init__(self, n: int, f: int, name: str = "sim", catalogue: Catalogue = NEWEST) -> None:
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
@@ -88,24 +88,24 @@ class Members:
         self.name = name
         self._committees: dict[int | None, Committee] = {}
         self.persons = {signer.public_key: agent for agent, signer in self.signers.items()}
-        """Whose key each is: an agent's successor is another person with another key."""
+        """The holder of each public key. An agent's successor is a different holder with its own key."""
 
     def successor(self, agent: AgentId, generation: int) -> tuple[AgentId, HashSigner]:
-        """The person that takes an agent's place as its ``generation``-th successor, and its key."""
+        """Create the identity and key of an agent's ``generation``-th successor."""
         person = AgentId(AuthorId(f"{agent}+{generation}"))
         signer = HashSigner(f"{self.name} {person}".encode())
         self.persons[signer.public_key] = person
         return person, signer
 
     def epochs(self, settings: Settings, quorum: int | None = None) -> Epochs:
-        """The succession of charters, at genesis."""
+        """Return a new epoch tracker that starts at genesis."""
         return Epochs(self.committee(quorum), settings)
 
     def committee(self, quorum: int | None = None) -> Committee:
-        """The founders, as all machines of one simulation see them.
+        """Return the genesis committee, which all nodes of a simulation share.
 
-        They share what was read and what was found good: that follows from a frame and the keys
-        alone, so one machine's check is as good as another's.
+        Sharing its decoding and signature caches is safe, because the results depend only on the
+        frame and the keys.
         """
         founders = self._committees.get(quorum)
         if founders is None:
@@ -116,14 +116,14 @@ class Members:
         return founders
 
     def council(self, settings: Settings) -> Council:
-        """The application at genesis: the same fold that every agent runs."""
+        """Return a new instance of the agents' state machine at genesis."""
         proves = convicts(self.verifier, settings)
         return Council(
             self.genesis, DRILL_RULES, MANIFEST, self.verifier, proves, settings.checkpoint_period
         )
 
     def signer_of(self, author: AuthorId) -> HashSigner:
-        """The key of anyone who may sign a submission."""
+        """Return the signer of an agent, the operator or the actuator."""
         outside = {OPERATOR: self.operator, ACTUATOR: self.actuator}
         return outside[author] if author in outside else self.signers[AgentId(author)]
 
@@ -135,15 +135,15 @@ class Members:
         epoch: int = 0,
         signer: HashSigner | None = None,
     ) -> bytes:
-        """An encoded submission of ``operations``, signed by ``author`` with its first key."""
+        """Return an encoded submission, signed by ``signer`` or else by the author's original key."""
         payload = encode(Submission(self.genesis.cluster, epoch, author, counter, operations))
         key = signer or self.signer_of(author)
         return encode(Signed(payload, key.sign(Domain.SUBMISSION, payload)))
 
     def note(self, counter: int, author: AuthorId = OPERATOR) -> Noted:
-        """An operation that moves nothing: a note on no incident."""
+        """Return an operation without effect: a note on a nonexistent incident."""
         return Noted(CommandId(f"{author} {counter}"), IncidentKey("sim/front#0"), "")
 
     def submission(self, counter: int, author: AuthorId = OPERATOR, epoch: int = 0) -> bytes:
-        """An encoded, signed submission of a note."""
+        """Return an encoded, signed submission that contains a note."""
         return self.signed(author, counter, self.note(counter, author), epoch=epoch)

@@ -1,7 +1,7 @@
-"""A simulated agent's part in an incident: it opens, sees, proposes, assesses, certifies, waits.
+"""A simplified agent planner that opens incidents and proposes, assesses and certifies plans.
 
-Much simpler than a real mind, and through the same law: everything goes through the log, each
-identity is spoken under once, and time enters as ``Elapsed`` from the agent's own clock.
+It follows the same rules as the real planner: everything goes through the log, each statement is
+submitted once, and time enters as ``Elapsed`` operations from the agent's own clock.
 """
 
 from collections.abc import Iterator
@@ -36,15 +36,15 @@ from lab.simulator.members import BACK, FRONT, HashSigner
 
 SOURCE = Source(SourceKind.ORCHESTRATOR, BACK)
 DEPUTY_MS = 1_000
-"""How long an agent of another role waits before it opens what nobody opened."""
+"""Time after which an agent without the detection role opens an incident itself."""
 PATIENCE_MS = 1_200
-"""How long each step may take by an agent's own clock."""
+"""Timeout for each incident step, measured by the agent's own clock."""
 _LATER = {Step.PROPOSE: 2, Step.PLAN: 4}
-"""Steps that are awaited behind another one, by how many times the patience."""
+"""Timeout multipliers for steps that must wait for an earlier step."""
 
 
 class Mind:
-    """What one agent has said; it survives the machine's crashes, as a real one's memory does."""
+    """One simulated agent's planner. As in production, its past statements survive a crash."""
 
     def __init__(self, agent: AgentId, signer: HashSigner) -> None:
         self.agent = agent
@@ -53,7 +53,7 @@ class Mind:
         self._since: dict[tuple[object, ...], int] = {}
 
     def speak(self, council: Council, fleet: Fleet, now_ms: int) -> list[Operation]:
-        """What it has to say now that it has not said yet."""
+        """Return the new operations that the agent should submit now."""
         if fleet.broken_since_ms is None and not council.open_incidents:
             return []
         found = list(self._open(council, fleet, now_ms))
@@ -130,7 +130,7 @@ class Mind:
             yield Recovered(key, attempt)
 
     def _in_format_3(self, incident: Incident, fleet: Fleet) -> Iterator[Operation]:
-        """What showed it the trouble, and which plans the fleet has overtaken."""
+        """Yield the format 3 operations: the agent's evidence source and the outdated plans."""
         seen = fleet.broken_since_ms is not None and self.agent in incident.witnesses
         if seen and self._once("cited", incident.key):
             yield Cited(incident.key, (SOURCE,))
@@ -157,7 +157,7 @@ class Mind:
             return
         for step, statuses in AWAITED_IN.items():
             if incident.status not in statuses or step is Step.ACT:
-                continue  # The actuator's time ends with the plan's, long after the storm.
+                continue  # The actuator's deadline is the plan's expiry, long after the fault phase.
             due = waited >= PATIENCE_MS * _LATER.get(step, 1)
             if due and self._once("elapsed", *place[:2], step):
                 yield Elapsed(incident.key, incident.attempt.number, step)

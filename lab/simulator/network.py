@@ -1,4 +1,4 @@
-"""The wire: who hears whom, and what becomes of each message, drawn from the one randomness."""
+"""The simulated network: partitions, delays, loss and duplication from a seeded generator."""
 
 import random
 from collections import Counter
@@ -10,31 +10,31 @@ from engine.vocabulary import AgentId
 
 @dataclass
 class Network:
-    """What the wire does to messages."""
+    """The current fault settings of the simulated network."""
 
     delay_ms: tuple[int, int] = (1, 10)
     loss: float = 0.0
     duplication: float = 0.0
     late: float = 0.0
-    """Share of messages that come once more, seconds later: a replay by the network itself."""
+    """Fraction of messages that the network delivers a second time, seconds later."""
     cut: set[frozenset[AgentId]] = field(default_factory=set)
-    """Pairs that cannot hear each other."""
+    """Pairs of agents that are partitioned from each other."""
     lost: Counter[tuple[AgentId, AgentId]] = field(default_factory=Counter)
-    """How many faults keep what the first says from the second."""
+    """For each (sender, receiver) pair, the number of active faults that drop its messages."""
 
     def hears(self, sender: AgentId, receiver: AgentId) -> bool:
-        """Whether a message from ``sender`` may reach ``receiver`` at all."""
+        """Check whether a message from ``sender`` can reach ``receiver``."""
         if self.lost and self.lost.get((sender, receiver), 0) > 0:
             return False
         return not self.cut or frozenset((sender, receiver)) not in self.cut
 
     def lose(self, pairs: Iterable[tuple[AgentId, AgentId]], change: int) -> None:
-        """Begin (1) or end (-1) to lose what goes from the first to the second of each pair."""
+        """Start (``change`` = 1) or stop (-1) dropping messages for each (sender, receiver) pair."""
         for pair in pairs:
             self.lost[pair] += change
 
     def delays(self, chance: random.Random) -> Sequence[int]:
-        """When copies of one message arrive; none when it is lost."""
+        """Return the delay of each delivered copy of a message. The result is empty if it is lost."""
         low, high = self.delay_ms
         span = high - low + 1
         if not (self.loss or self.duplication or self.late):

@@ -1,4 +1,4 @@
-"""One simulated machine: a disk, the replica on it, and the agent that uses it."""
+"""A simulated node: its disk, its replica and its agent."""
 
 from collections.abc import Collection, Sequence
 from typing import Protocol
@@ -38,11 +38,11 @@ from lab.simulator.storage import reread, torn
 from lab.simulator.trace import Tracer
 
 FOLLOWED = 64
-"""Entries that a waiting successor takes at a time."""
+"""Number of entries that a waiting successor copies at a time."""
 
 
 class Surroundings(Protocol):
-    """What a node needs of the cluster around it."""
+    """The interface that a node needs from its cluster."""
 
     members: Members
     settings: Settings
@@ -52,22 +52,23 @@ class Surroundings(Protocol):
 
     @property
     def now_ms(self) -> int:
-        """The time."""
+        """The current virtual time in milliseconds."""
         ...
 
     def post(self, sender: "Node", receiver: AgentId, frame: bytes) -> None:
-        """Put a frame on the wire."""
+        """Send a frame over the simulated network."""
         ...
 
     def mark(self, what: str) -> None:
-        """Note that something worth counting happened in this run."""
+        """Record a coverage event for this run."""
         ...
 
 
 class Node:
-    """One machine: a disk that outlives the replica on it. Twins are two with one key.
+    """A simulated machine whose disk survives crashes of its replica.
 
-    A successor has a key of its own, and only follows the log until that is ordered in.
+    Twins are two nodes with the same key. A successor has a new key and only follows the log until
+    that key becomes active.
     """
 
     def __init__(
@@ -82,7 +83,7 @@ class Node:
         if generation:
             self.person, self.signer = members.successor(agent, generation)
         self.lost = False
-        """Whether its disk is gone, so that it may never speak again."""
+        """Whether the node has lost its disk, in which case it must never vote again."""
         self.records: list[AnyRecord] = []
         self.torn_tail = b""
         self.entries: list[Entry] = []
@@ -96,11 +97,11 @@ class Node:
 
     @property
     def honest(self) -> bool:
-        """Whether it must agree."""
+        """Whether the node is honest and must therefore agree with the others."""
         return self.person not in self.cluster.checker.byzantine
 
     def start(self) -> None:
-        """Start a replica from what is on disk, and fold the ledger again."""
+        """Start a replica from the data on disk and replay the ledger."""
         cluster, members = self.cluster, self.cluster.members
         clients, epochs = ClientTable(), members.epochs(cluster.settings, cluster.quorum)
         self.clients = ClientTable()
@@ -120,15 +121,16 @@ class Node:
 
     @property
     def in_office(self) -> bool:
-        """Whether its key counts, as far as its own ledger has come."""
+        """Whether the node's key is active according to its own ledger."""
         keys = self.epochs.constitution.agent_keys()
         return keys[self.agent] == self.signer.public_key
 
     def follow(self, source: "Node") -> None:
-        """As a successor that waits: take entries from another machine, and check each.
+        """Copy and verify entries from ``source`` while this successor waits to become active.
 
-        It takes office with the proof that the old epoch has ended, or when the next one goes on
-        without it: till then that epoch may still need the voice of whoever it replaces.
+        The successor starts its replica once it has proof that the old epoch has ended, or once the
+        next epoch proceeds without it. Until then, the old epoch may still need the replaced
+        agent's vote.
         """
         for entry in source.entries[self.head[0] : self.head[0] + FOLLOWED]:
             check_entry(entry, self.epochs.committee)
@@ -146,11 +148,11 @@ class Node:
         self.cluster.tracer.fact(self.agent, b"successor", self.cluster.now_ms)
 
     def die(self) -> None:
-        """Lose everything that is not on the disk."""
+        """Crash the node, losing everything that is not on disk."""
         self.replica = None
 
     def restart(self) -> None:
-        """Start again from the disk, which is read as the bytes that were written."""
+        """Restart a crashed node by parsing the bytes that were written to its disk."""
         if self.replica is not None or self.lost:
             return
         forgets = self.liar is not None and AMNESIAC in self.liar.ways
@@ -163,7 +165,7 @@ class Node:
     # --- events and effects ------------------------------------------------------------------
 
     def step(self, event: Event, sent_ms: int = 0) -> None:
-        """Feed the replica, and do what it asks for."""
+        """Pass an event to the replica and execute the resulting effects."""
         if self.replica is None:
             return
         head, effects = self.head, self._effects(self.replica, event)
@@ -173,15 +175,15 @@ class Node:
             self.cluster.mark("state transfer")
 
     def hear(self, event: Receive, sent_ms: int) -> None:
-        """Take what the wire brings."""
+        """Process a frame received from the network."""
         if self.liar is not None:
             self.liar.heard.append(event.frame)
         self.step(event, sent_ms)
 
     def die_in(self, event: Event, crash_after: int, tear: float) -> None:
-        """Feed the replica, and die after so many of its effects.
+        """Pass an event to the replica and crash after ``crash_after`` of its effects.
 
-        If the effect that it dies in writes votes, the share ``tear`` of them reaches the disk.
+        If the interrupted effect writes votes, the fraction ``tear`` of the write reaches the disk.
         """
         if self.replica is None:
             return
@@ -199,12 +201,12 @@ class Node:
         except Exception:
             if self.honest:
                 raise
-            # A traitor may have broken its own replica with its lies: that is its own affair.
+            # A Byzantine agent's attacks may break its own replica, which is not a violation.
             self.die()
             return ()
 
     def carry_out(self, effect: Effect, sent_ms: int = 0) -> None:
-        """Do what the core asked for; ``sent_ms`` is when that was said which made it ask."""
+        """Execute an effect. ``sent_ms`` is the send time of the message that caused it."""
         match effect:
             case Trace():
                 self.cluster.tracer.message(self.agent, effect, sent_ms, self.cluster.now_ms)
@@ -240,7 +242,7 @@ class Node:
                 cluster.checker.bounded(self.agent, self.replica)
 
     def _apply(self, entry: Entry) -> Collection[AgentId]:
-        """As the replica's application: fold the entry in the step that commits it."""
+        """Apply an entry to the state machine. The replica calls this when it commits the entry."""
         number = entry.sequence_number
         told = self._fold(entry)
         digest = self.council.digest() if number % DIGEST_EVERY == 0 else None
@@ -269,6 +271,6 @@ class Node:
 
 
 def _fetched(effects: Sequence[Effect]) -> bool:
-    """Whether a step that executed something did so with entries that a peer sent."""
+    """Check whether the executed entries came from a peer through state transfer."""
     last = effects[-1]
     return isinstance(last, Trace) and last.kind == "entries"

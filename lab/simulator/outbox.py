@@ -1,4 +1,4 @@
-"""An author's way into the log: what it submitted and has not seen ordered is sent again."""
+"""A simulated client that resends its submissions until they appear in the log."""
 
 from collections.abc import Callable, Iterable, Iterator
 
@@ -8,11 +8,11 @@ from lab.simulator.members import HashSigner, Members
 
 RESEND_MS = 500
 FIRST_COUNTER = 1_000_000
-"""Above the counters that scenarios use."""
+"""The first submission counter, above the range that scenarios use."""
 
 
 class Outbox:
-    """One author's submissions under way; it outlives crashes, as people and minds insist."""
+    """One author's pending submissions. They survive crashes, because real clients retry too."""
 
     def __init__(
         self, members: Members, author: AuthorId, signer: HashSigner, first: int = FIRST_COUNTER
@@ -24,16 +24,19 @@ class Outbox:
         self.waiting: dict[Key, tuple[tuple[Operation, ...], int]] = {}
 
     def write(self, *operations: Operation) -> None:
-        """Have ``operations`` submitted together; they are due at once."""
+        """Queue ``operations`` as one submission that is due immediately."""
         self._counter += 1
         self.put(self._counter, *operations)
 
     def put(self, counter: int, *operations: Operation) -> None:
-        """As ``write``, under a number of the caller's choice."""
+        """Queue ``operations`` as one submission with the given ``counter``."""
         self.waiting[self.author, counter] = (operations, -RESEND_MS)
 
     def due(self, clients: ClientTable, now_ms: int, epoch: int) -> Iterable[bytes]:
-        """What is to be sent, or sent again, signed for ``epoch``; ``clients`` knows what was ordered."""
+        """Return the submissions to send or resend, signed for ``epoch``.
+
+        Submissions that ``clients`` lists as ordered are dropped.
+        """
         return self._due(clients, now_ms, epoch) if self.waiting else ()
 
     def _due(self, clients: ClientTable, now_ms: int, epoch: int) -> Iterator[bytes]:
@@ -48,4 +51,4 @@ class Outbox:
 
 
 Offer = Callable[[bytes], None]
-"""How a submission reaches the replicas."""
+"""A function that delivers a submission to the replicas."""

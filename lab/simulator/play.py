@@ -1,4 +1,4 @@
-"""Playing one seed from the first draw to the verdict: what a worker process does."""
+"""Simulation of one seed from start to finish, as run by a worker process."""
 
 import msgspec
 
@@ -6,16 +6,16 @@ from lab.simulator.storm import Storm
 from lab.simulator.trace import Tracer
 
 SIZES = (4, 5, 6, 7)
-"""Clusters that seeds take turns in, unless one size is asked for."""
+"""Cluster sizes that seeds use in rotation, unless a size is requested."""
 
 
 class Played(msgspec.Struct, frozen=True):
-    """What one seed came to."""
+    """The result of simulating one seed."""
 
     seed: int
     n: int
     violation: str
-    """Empty when everything held."""
+    """The violated invariant, or an empty string if all invariants held."""
     marks: tuple[str, ...]
     calm_ticks: int
     digest: str
@@ -23,21 +23,21 @@ class Played(msgspec.Struct, frozen=True):
 
 
 def size_of(seed: int, agents: int | None = None) -> int:
-    """How many replicas ``seed`` plays with."""
+    """Return the number of replicas to simulate for ``seed``."""
     return SIZES[seed % len(SIZES)] if agents is None else agents
 
 
 def play(
     seed: int, n: int, only: frozenset[int] | None = None, tracer: Tracer | None = None
 ) -> Played:
-    """Play ``seed`` with ``n`` replicas, with all that it drew or with the items ``only``."""
+    """Simulate ``seed`` with ``n`` replicas, optionally limited to the scenario items ``only``."""
     tracer = tracer or Tracer()
     storm = Storm(n, (n - 1) // 3, seed, only=only, tracer=tracer)
     violation = ""
     try:
         storm.run()
     except Exception as error:
-        # Whatever an honest replica raises is as bad as what the checker finds.
+        # Any exception from an honest replica counts as a violation.
         violation = f"{type(error).__name__}: {error}"
     marks = tuple(sorted(storm.cluster.marks))
     return Played(seed, n, violation, marks, storm.calm_ticks, tracer.digest)

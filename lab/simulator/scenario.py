@@ -1,7 +1,7 @@
-"""What one seed has in store, drawn before anything runs: a list of items that can be left out.
+"""Generation of a seed's fault scenario, as a list of items that can be removed individually.
 
-Because the draw comes first and from the same randomness as the run, an item can be struck out
-without changing the others: that is how a failing seed shrinks.
+The whole scenario is generated before the run starts, so removing one item does not change the
+others. This is what allows a failing seed to be shrunk.
 """
 
 import random
@@ -13,31 +13,38 @@ from lab.simulator.adversary import AMNESIAC, WAYS
 
 STORM_MS = 4000
 REPLACED = 0.3
-"""Share of the seeds in which an agent gets a new key."""
+"""Fraction of seeds in which an agent gets a new key."""
 NOTES = 6
-"""Submissions of outsiders, beside what the incidents bring."""
+"""Number of client submissions in addition to those that incidents cause."""
 DELAYS = (5, 50, 400)
-"""Longest delay of a message under one weather, in ms; one is above the resend pause."""
+"""Choices for the maximum message delay in ms. One of them exceeds the resend interval."""
 
 
 class Item(msgspec.Struct, frozen=True):
-    """One thing that happens in the storm; which fields count depends on ``kind``."""
+    """One fault or event of a scenario. Which fields apply depends on ``kind``."""
 
     at_ms: int
     kind: str
-    """``lie``, ``weather``, ``partition``, ``deaf``, ``mute``, ``crash``, ``faces``, ``trouble``,
-    ``note``, ``freeze``, ``lose``, ``replace`` or ``upgrade``."""
+    """The kind of item.
+
+    One of ``lie``, ``weather``, ``partition``, ``deaf``, ``mute``, ``crash``, ``faces``,
+    ``trouble``, ``note``, ``freeze``, ``lose``, ``replace`` or ``upgrade``.
+    """
     places: tuple[int, ...] = ()
-    """Replica numbers that it happens to."""
+    """Indexes of the affected replicas."""
     lasts_ms: int = 0
     way: str = ""
-    """How somebody lies."""
+    """The name of the attack, for a ``lie`` item."""
     number: int = 0
     shares: tuple[float, ...] = ()
-    """Loss, duplication and late share of a weather; how much of a write a crash lets through."""
+    """The fractions that the item uses.
+
+    For ``weather``, the rates of loss, duplication and late delivery. For ``crash``, the fraction
+    of a write that reaches the disk.
+    """
 
     def in_words(self) -> str:
-        """For people: when, what and to whom."""
+        """Return a one-line description with the item's time, kind and affected agents."""
         whom = ", ".join(f"agent-{place}" for place in self.places)
         rest = " ".join(it for it in (self.way, whom and f"({whom})") if it)
         span = f" for {self.lasts_ms} ms" if self.lasts_ms else ""
@@ -45,7 +52,7 @@ class Item(msgspec.Struct, frozen=True):
 
 
 class Scenario(msgspec.Struct, frozen=True):
-    """All that is drawn for one seed and size."""
+    """The generated faults and events for one seed and cluster size."""
 
     n: int
     f: int
@@ -54,13 +61,13 @@ class Scenario(msgspec.Struct, frozen=True):
     items: tuple[Item, ...]
 
     def only(self, kept: frozenset[int]) -> "Scenario":
-        """The same scenario with these items alone."""
+        """Return a copy of the scenario with only the items whose indexes are in ``kept``."""
         items = tuple(item for place, item in enumerate(self.items) if place in kept)
         return msgspec.structs.replace(self, items=items)
 
 
 def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
-    """Draw a scenario; ``chance`` then serves the run."""
+    """Generate a scenario from ``chance``, which the simulation then continues to use."""
     liars = tuple(sorted(chance.sample(range(n), chance.randrange(f + 1) or min(f, seed % 2))))
     items: list[Item] = []
     for place in liars:
@@ -79,18 +86,18 @@ def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
 
 
 def founded_with(seed: int) -> Catalogue:
-    """The format that the cluster of a seed begins with: in every other storm an older one, which is upgraded."""
+    """Return the log format that a seed starts with. Even seeds use an older one and upgrade."""
     return {0: FIRST, 2: SECOND}.get(seed % 4, NEWEST)
 
 
 def _replacements(n: int, f: int, liars: tuple[int, ...], chance: random.Random) -> list[Item]:
-    """An operator's order for a new key: for anybody, a liar, or who lost its disk."""
+    """Maybe generate a key replacement for a random agent, a Byzantine one or one with a lost disk."""
     if chance.random() >= REPLACED:
         return []
     at_ms, place = chance.randrange(2500), chance.randrange(n)
     if liars and chance.random() < 0.5:
         place = chance.choice(liars)
-    # A disk lost is a fault of the f: whoever forgot its votes may not speak again.
+    # A lost disk counts toward f, because a replica that forgot its votes must not vote again.
     loses = len(liars) < f and place not in liars and chance.random() < 0.7
     found = [Item(at_ms, "replace", (place,), way="lost" if loses else "")]
     if loses:
@@ -123,7 +130,7 @@ def _weather(chance: random.Random) -> Item:
 
 def _split(n: int, chance: random.Random) -> Item:
     kind = chance.choice(("partition", "partition", "deaf", "mute"))
-    # A whole group, or one alone: an isolated primary is the most instructive of all.
+    # Isolate a group or a single replica. An isolated primary is the most revealing case.
     size = chance.choice((1, chance.randrange(1, n)))
     group = tuple(sorted(chance.sample(range(n), size)))
     return Item(chance.randrange(STORM_MS), kind, group, lasts_ms=chance.randrange(200, 2500))

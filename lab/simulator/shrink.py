@@ -1,6 +1,6 @@
-"""A failing seed made small: fewer and fewer of its items, as long as it still fails.
+"""Shrinking of a failing seed by removing scenario items as long as it still fails.
 
-Delta debugging (Zeller and Hildebrandt 2002): leave out halves, then quarters, down to single items.
+This is delta debugging (Zeller and Hildebrandt 2002): remove halves, then quarters, down to single items.
 """
 
 from collections.abc import Callable
@@ -9,9 +9,9 @@ from collections.abc import Callable
 def shrink(
     items: int, fails: Callable[[frozenset[int]], bool], most_runs: int = 200
 ) -> frozenset[int]:
-    """A small set of the items 0 to ``items`` - 1 with which ``fails`` still holds.
+    """Return a small subset of ``range(items)`` for which ``fails`` is still true.
 
-    No single item can be left out of it, unless ``most_runs`` ended the search before.
+    No single item can be removed from the result, unless the search stopped at ``most_runs``.
     """
     kept = list(range(items))
     runs, parts = 0, 2

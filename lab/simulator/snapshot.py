@@ -1,9 +1,9 @@
-"""A running replica as a value: copied to try another future, and named by a canonical digest.
+"""Copying and canonical hashing of a replica's state, for exhaustive search.
 
-What is immutable is shared by all copies; so are the committee, whose remembered signatures change
-no answer, and the application. Two replicas with one digest answer every event alike, but for time
-and for evidence: left out are stamps and counts for timeouts, votes that can decide nothing any
-more, and of a certificate everything but what it proves, as whoever checks it asks nothing else.
+Copies share immutable objects, the application and the committee, whose signature cache does not
+affect behavior. Two replicas with the same digest respond identically to every event, except for
+timing and evidence. The digest omits timestamps, timeout counters, votes that can no longer affect
+a decision, and everything in a certificate except what it proves.
 """
 
 import hashlib
@@ -28,20 +28,20 @@ _LEFT_OUT = frozenset({
     "signer", "_verifier", "out", "_accused", "shown_to", "told_on", "failed_views", "pace",
     "proof", "new_view_frame", "view_change_frame", "_replayed",
 })  # fmt: skip
-"""What only evidence or timeouts ask for, and certificates whose meaning stands beside them."""
+"""Attributes used only for evidence or timeouts, and certificates whose meaning is stored elsewhere."""
 _STAMP = "_ms"
 _PLAIN: frozenset[type] = frozenset({str, bytes, int, float, bool, type(None)})
 
 
 def copied(replica: Replica) -> Replica:
-    """A replica in the same state, which goes its own way from here."""
+    """Return an independent copy of ``replica`` in the same state."""
     found = _copied(replica, {})
     assert isinstance(found, Replica)
     return found
 
 
 def canonical(replica: Replica) -> bytes:
-    """32 bytes that name the state of ``replica``, the same under any PYTHONHASHSEED."""
+    """Return a 32-byte digest of the replica's state that does not depend on PYTHONHASHSEED."""
     return hashlib.sha256(repr(_frozen(replica, {})).encode()).digest()
 
 
@@ -53,7 +53,7 @@ _SLOTS: dict[type, tuple[str, ...]] = {}
 
 
 def _is_shared(kind: type) -> bool:
-    """Whether things of this kind are never changed, or so that no answer depends on it."""
+    """Check whether copies can share objects of this type, because changes never affect behavior."""
     known = _SHARED.get(kind)
     if known is None:
         if issubclass(kind, msgspec.Struct):
@@ -113,7 +113,7 @@ _COPIES: dict[type, Callable[..., object]] = {
 }
 
 
-# --- names ---------------------------------------------------------------------------------------
+# --- canonical form -------------------------------------------------------------------------------
 
 
 def _frozen(thing: object, seen: dict[int, int]) -> object:
@@ -124,12 +124,12 @@ def _frozen(thing: object, seen: dict[int, int]) -> object:
     if freeze is not None:
         return freeze(thing, seen)
     if isinstance(thing, Genesis):
-        return thing.epoch  # One log has one charter of each epoch.
+        return thing.epoch  # A log has only one configuration per epoch.
     if isinstance(thing, msgspec.Struct) and _is_shared(kind):
         return meaning_of(thing) if isinstance(thing, ViewChange) else _batch_of(thing)
     if isinstance(thing, tuple):
         if thing and isinstance(thing[0], ViewChange):
-            return meaning_of(thing[0])  # The frame beside it says the same once more.
+            return meaning_of(thing[0])  # The accompanying frame is redundant.
         return [_frozen(item, seen) for item in thing]
     if _is_shared(kind):
         return kind.__name__
@@ -149,7 +149,7 @@ def _frozen(thing: object, seen: dict[int, int]) -> object:
 
 
 def meaning_of(vote: ViewChange) -> tuple[object, ...]:
-    """What a VIEW-CHANGE proves, whoever signed the votes in it."""
+    """Return what a VIEW-CHANGE proves, regardless of which replicas signed its votes."""
     headers = [open_message(it.pre_prepare) for it in vote.prepared]
     shown = tuple(
         (it.view, it.sequence_number, it.digest) for it in headers if isinstance(it, PrePrepare)
@@ -162,7 +162,7 @@ def _batch_of(thing: msgspec.Struct) -> object:
 
 
 def _settled(slot: Slot) -> dict[str, object]:
-    """Votes for what is done decide nothing any more."""
+    """Return overrides that clear a slot's votes for phases that are already complete."""
     over: dict[str, object] = {}
     if "commit" in slot.own or slot.entry is not None:
         over["prepares"] = None
@@ -172,7 +172,7 @@ def _settled(slot: Slot) -> dict[str, object]:
 
 
 def _joined(state: object) -> dict[str, object]:
-    """Votes for a view that has begun, or that another begins, decide nothing either."""
+    """Return overrides that clear the votes for a view that has started or has another primary."""
     assert isinstance(state, State)
     mine = state.is_primary and not state.entered
     return {"_newest": None} if state.view and not mine else {}
@@ -180,7 +180,7 @@ def _joined(state: object) -> dict[str, object]:
 
 def _frozen_dict(thing: dict[Hashable, object], seen: dict[int, int]) -> object:
     if all(type(key) is int for key in thing):
-        # By replica or by number: nothing depends on which came first.
+        # The keys are replica or sequence numbers, so insertion order is irrelevant.
         return [(key, _frozen(thing[key], seen)) for key in sorted(thing)]  # type: ignore[type-var]
     return [(_frozen(key, seen), _frozen(value, seen)) for key, value in thing.items()]
 

@@ -1,4 +1,4 @@
-"""The disk under a simulated vote log: written as bytes, torn by a crash, read back as bytes."""
+"""Simulated disk for the vote log, using the real byte format and torn writes on a crash."""
 
 from collections.abc import Sequence
 
@@ -7,12 +7,12 @@ from engine.consensus.vote_frames import MAGIC, framed, parsed
 
 
 def torn(records: Sequence[AnyRecord], share: float) -> bytes:
-    """What a crash in the middle of the write leaves of a group: its beginning, never all of it."""
+    """Return the bytes that remain if a crash interrupts the write of ``records`` at ``share``."""
     group = framed(records)
     return group[: int(share * len(group))]
 
 
 def reread(records: Sequence[AnyRecord], tail: bytes = b"") -> list[AnyRecord]:
-    """``records`` as the real form of the vote log gives them back, with a torn ``tail`` behind."""
+    """Encode ``records``, append the torn ``tail``, and parse the bytes as the real vote log does."""
     whole = b"".join(framed((record,)) for record in records)
     return list(parsed(MAGIC + whole + tail)[0])

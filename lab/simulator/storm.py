@@ -1,4 +1,7 @@
-"""One seed, one storm: faults of every kind at once, then calm, in which a quorum must decide."""
+"""Simulation of one seed: a phase of concurrent faults, then a recovery phase.
+
+In the recovery phase, a quorum must decide all pending submissions.
+"""
 
 import random
 from functools import partial
@@ -53,18 +56,20 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 CALM_TICKS = 800
-"""Within so many ticks of the calm a healed quorum must have decided everything: 40 s, as a
-view change may have backed off to 2**5 timeouts before."""
+"""Ticks within which a recovered quorum must decide everything.
+
+This is 40 s, because a view change may have backed off to 2**5 timeouts.
+"""
 GUEST = AuthorId("guest")
 NEWCOMER, GHOST = ServiceName("newcomer"), ServiceName("ghost")
-"""A service that everybody comes to see, and one that only traitors speak of."""
+"""A new service that all honest agents discover, and one that only Byzantine agents report."""
 FINAL = 900
-"""Counter of the submission that the calm begins with."""
+"""Counter of the submission that is sent at the start of the recovery phase."""
 SETTINGS = Settings(checkpoint_period=8, in_flight=4, batch_submissions=8)
 
 
 class Storm:
-    """Drives a cluster through ``STORM_MS`` of what its seed has in store, and then heals it."""
+    """A simulation that applies a seed's faults to a cluster for ``STORM_MS`` and then heals it."""
 
     def __init__(
         self, n: int, f: int, seed: int, *,
@@ -82,7 +87,7 @@ class Storm:
         self.actuator = Outbox(members, ACTUATOR, members.actuator)
         self.operator = Outbox(members, OPERATOR, members.operator)
         self.calm_ticks = 0
-        """How long the calm took until the healed quorum had decided everything."""
+        """Ticks that the recovered quorum needed to decide everything."""
         self._chosen: list[AgentId] = []
         self._cured = 0
         self._newcomer = False
@@ -93,10 +98,10 @@ class Storm:
         self.cluster.on_tick = self._agent_ticks
 
     def run(self) -> Cluster:
-        """Storm, then calm.
+        """Run the fault phase and then the recovery phase.
 
         Raises:
-            Violation: something happened that never may, or nothing happened when it must.
+            Violation: A safety or liveness property does not hold.
         """
         cluster = self.cluster
         for item in self.scenario.items:
@@ -113,21 +118,21 @@ class Storm:
 
     @property
     def _core(self) -> list[Node]:
-        """The machines of those that must decide everything in the calm."""
+        """The nodes that must decide everything in the recovery phase."""
         return [self.cluster.nodes[agent][0] for agent in self._chosen]
 
     @property
     def _epoch(self) -> int:
-        """Which epoch an outsider speaks in: it knows the log as far as anybody does."""
+        """The epoch that external clients sign for: the latest one in the canonical log."""
         return self.cluster.checker.law.council.genesis.epoch
 
     def _agent(self, place: int) -> AgentId:
         return self.cluster.members.ids[place]
 
-    # --- the calm ----------------------------------------------------------------------------
+    # --- recovery phase ---------------------------------------------------------------------------
 
     def _heal_a_quorum(self) -> None:
-        """Mend the wire, and the machines of a random quorum; the rest stays as it is, or dead."""
+        """Repair the network and restart a random quorum of honest nodes. Crash the other honest ones."""
         cluster = self.cluster
         honest = [node for node in cluster.honest() if not node.lost]
         quorum = cluster.members.genesis.quorum
@@ -147,7 +152,7 @@ class Storm:
         if not law.clients.knows((OPERATOR, FINAL)):
             return False
         core = self._core
-        # Who was ordered in is there, and whoever it replaces is not missed.
+        # Any epoch change must be complete, with all successors running.
         if law.epochs.boundary is not None or any(
             node.replica is None or node.replica.epoch != self._epoch for node in core
         ):
@@ -155,7 +160,7 @@ class Storm:
         heads = {node.head for node in core}
         return len(heads) == 1 and not any(node.outbox.waiting for node in core)
 
-    # --- what agents, actuator and operator do -----------------------------------------------
+    # --- agents, actuator and operator ------------------------------------------------------------
 
     def _agent_ticks(self, node: Node) -> None:
         cluster = self.cluster
@@ -174,7 +179,7 @@ class Storm:
         self._outsiders()
 
     def _lie(self, node: Node, ways: set[str], operation: Operation) -> None:
-        """What a traitor among the agents says in the council."""
+        """Submit a Byzantine agent's operation, plus conflicting votes or false accusations."""
         node.outbox.write(operation)
         if TWO_ANSWERS in ways and isinstance(operation, Assessed):
             other = Verdict.ACCEPT if operation.verdict is Verdict.REJECT else Verdict.REJECT
@@ -198,7 +203,7 @@ class Storm:
             for frame in outbox.due(law.clients, cluster.now_ms, self._epoch):
                 cluster.submit(frame, [it for it in cluster.honest() if it.replica is not None])
 
-    # --- what happens ------------------------------------------------------------------------
+    # --- scenario items ---------------------------------------------------------------------------
 
     def _happen(self, item: Item) -> None:
         happenings: dict[str, Callable[[Item], None]] = {
@@ -211,7 +216,7 @@ class Storm:
 
     def _lie_begins(self, item: Item) -> None:
         agent = self._agent(item.places[0])
-        # Who was replaced before it began to lie is gone; its successor is somebody else.
+        # If the agent was replaced before its attack starts, its successor stays honest.
         if self.cluster.nodes[agent][0].person == agent:
             self.cluster.turn(agent, item.way)
 
@@ -235,11 +240,12 @@ class Storm:
         self.cluster.at(item.lasts_ms, partial(network.lose, pairs, -1))
 
     def _crash(self, item: Item) -> None:
-        """The machine dies between two effects of one step, or within a write."""
+        """Crash a node between two effects of one step or in the middle of a write."""
         node = self.cluster.nodes[self._agent(item.places[0])][0]
         if node.replica is None:
             return
-        # A peer's word makes it say something, and so die with votes half said.
+        # A relayed submission makes the node respond, so that it crashes with its votes partly
+        # sent.
         note = self.cluster.members.submission(1000 + item.at_ms, epoch=self._epoch)
         self.cluster.checker.submitted.add(note)
         peer = self._agent((item.places[0] + 1) % self.scenario.n)
@@ -248,7 +254,7 @@ class Storm:
         self.cluster.at(item.lasts_ms, partial(self.cluster.restart, node))
 
     def _faces(self, item: Item) -> None:
-        """A liar shows its faces to others than before."""
+        """Change which peers receive which version of a Byzantine agent's messages."""
         agent = self._agent(item.places[0])
         bits = [(item.number >> place) & 1 for place in range(self.scenario.n)]
         chosen = {self._agent(place) for place, bit in enumerate(bits) if bit}
@@ -261,7 +267,7 @@ class Storm:
         self.fleet.breaks(self.cluster.now_ms)
 
     def _note(self, item: Item) -> None:
-        """An outsider's submission that reaches some replicas; its author insists in the calm."""
+        """Deliver a client's submission to a subset of the replicas."""
         cluster = self.cluster
         note = cluster.members.submission(item.number, epoch=self._epoch)
         alive = [cluster.nodes[self._agent(place)][0] for place in item.places]
@@ -275,21 +281,21 @@ class Storm:
         self.operator.write(Thawed(command))
 
     def _lose(self, item: Item) -> None:
-        """A machine's disk is gone, votes and all: as it is, it may never speak again."""
+        """Destroy a node's disk, including its votes. The node must never vote again."""
         node = self.cluster.nodes[self._agent(item.places[0])][0]
         node.lost = True
         self.cluster.crash(node)
 
     def _upgrade(self, item: Item) -> None:
-        """An operator has a newer release's format ordered in, in the middle of everything."""
+        """Submit an operator's upgrade to the newest log format while faults are active."""
         command = CommandId(f"newest {item.at_ms}")
         self.operator.write(Upgraded(command, encode(NEWEST)))
 
     def _replace(self, item: Item) -> None:
-        """An operator has a new machine made for an agent, and its key ordered in.
+        """Start a successor node for an agent and submit the operator's key replacement.
 
-        In about every other storm another policy too: it is a matter of the item's own time, so that
-        nothing that is drawn after it changes.
+        About half of these also change the policy. The choice depends on the item's time rather
+        than on the random generator, so that later random values are unaffected.
         """
         law = self.cluster.checker.law
         agent = self._agent(item.places[0])
@@ -308,7 +314,7 @@ class Storm:
         self._change_law(item.at_ms)
 
     def _change_law(self, at_ms: int) -> None:
-        """Another format, catalogue or fleet, and a service that is new, each in some of the storms."""
+        """In some simulations, also change the format, catalog or fleet, or add a new service."""
         if at_ms % 3:
             catalogue = replace(NEWEST, most_actions=1 + at_ms % 4)
             self.operator.write(Upgraded(CommandId(f"upgrade {at_ms}"), encode(catalogue)))
@@ -320,7 +326,7 @@ class Storm:
         self._newcomer = self._newcomer or at_ms % 2 == 0
 
     def _change_people(self, at_ms: int) -> None:
-        """From format 3 on: places, a part of the fleet beside another order for it, and a guest."""
+        """Submit format 3 operations: move an agent, edit the fleet concurrently, invite a guest."""
         members, constitution = self.cluster.members, self.cluster.checker.law.council.genesis
         if at_ms % 2:
             away = self._agent(at_ms % members.genesis.n)
@@ -335,7 +341,7 @@ class Storm:
         self._guest = Outbox(members, GUEST, once)
 
     def _guest_arrives(self) -> None:
-        """Whoever was invited puts a key of his own in the place of the one-time key."""
+        """Have the invited guest replace the one-time key with a key of their own."""
         guest, constitution = self._guest, self.cluster.checker.law.council.genesis
         if guest is None or GUEST not in amendments_of(constitution).invitations:
             return
@@ -345,7 +351,7 @@ class Storm:
             guest.write(Accepted(GUEST, own.public_key, held))
 
     def _look_around(self, node: Node) -> None:
-        """Say what this agent sees at the orchestrator that the fleet does not have."""
+        """Have the agent report a discovered service that is not in the fleet yet."""
         council, epoch = node.council, node.council.genesis.epoch
         name = GHOST if node.liar is not None else NEWCOMER
         said = (node.person, epoch)
@@ -357,7 +363,7 @@ class Storm:
             self._looked.add(said)
             node.outbox.write(Sighted(name))
 
-    # --- what is worth counting --------------------------------------------------------------
+    # --- coverage ---------------------------------------------------------------------------------
 
     def _count(self) -> None:
         cluster = self.cluster

@@ -1,4 +1,4 @@
-"""What happened, for screens and for comparison: trace events, and one hash over all of them."""
+"""Trace of a simulation: message events for the UI, and a hash for comparing runs."""
 
 import hashlib
 
@@ -7,11 +7,11 @@ from engine.vocabulary import AgentId, TraceEvent
 
 NS_PER_MS = 1_000_000
 AT_ONCE = 1_000
-"""Parts hashed in one call, which costs as much as hashing a line."""
+"""Number of parts that are hashed together, because each call costs as much as hashing a line."""
 
 
 class Tracer:
-    """Hashes every message as its receiver saw it; keeps them too where somebody wants them."""
+    """A recorder that hashes every received message and optionally keeps the events."""
 
     def __init__(self, *, keep: bool = False) -> None:
         self.events: list[TraceEvent] | None = [] if keep else None
@@ -19,7 +19,7 @@ class Tracer:
         self._unhashed: list[bytes] = []
 
     def message(self, receiver: AgentId, seen: Trace, sent_ms: int, now_ms: int) -> None:
-        """Note what became of one message."""
+        """Record the receipt or rejection of one message."""
         view, number, digest = seen.place
         line = (
             f"{now_ms} {sent_ms} {seen.sender}>{receiver} {seen.kind} {view} "
@@ -34,7 +34,7 @@ class Tracer:
             self.events.append(event)
 
     def fact(self, agent: AgentId, fact: bytes, now_ms: int) -> None:
-        """Note what a machine did without a message: executed, died, began anew."""
+        """Record a local event of a node, such as an executed entry or a restart."""
         self._note(f"{now_ms} {agent} ".encode(), fact)
 
     def _note(self, *parts: bytes) -> None:
@@ -48,6 +48,6 @@ class Tracer:
 
     @property
     def digest(self) -> str:
-        """Equal for two runs in which exactly the same happened at the same times."""
+        """The trace hash, which is equal for two runs with identical events and timing."""
         self._hash_all()
         return self._hash.hexdigest()

@@ -1,9 +1,9 @@
-"""Twins: a traitor as two correct replicas with one key, under every partition, round after round.
+"""The Twins test: a Byzantine agent is modeled as two correct replicas with the same key.
 
-Bano and others, "Twins: BFT Systems Made Robust" (2020): running the honest code twice under one key
-gives most lies worth trying, and a scenario is no more than who hears whom in each round. All
-choices are tried; states that come up again are followed once. Who leads is fixed by the view, so
-each replica in turn is the one with a twin, and each round ends with everybody's patience.
+Running the honest code twice under one key produces most attacks of interest, and a scenario is
+just a network partition per round (Bano et al., "Twins: BFT Systems Made Robust", 2020). All
+partitions are tried, and repeated states are explored once. The view determines the primary, so
+each replica is duplicated in turn. Each round ends with a timeout on all replicas.
 """
 
 from collections.abc import Callable, Iterator
@@ -32,14 +32,14 @@ from lab.simulator.violation import Violation
 
 N, F = 4, 1
 MOST_MESSAGES = 2_000
-"""In one round; five replicas that say more than that do not come to rest."""
+"""Maximum number of messages in one round. More means that the replicas never settle."""
 
 Partition = tuple[int, ...]
-"""For each instance the group that it is in: the replicas by place, then the twin."""
+"""The partition group of each instance: the replicas by index, then the twin."""
 
 
 class Instance(NamedTuple):
-    """One running replica, and what it has executed."""
+    """A running replica and the batches that it has executed."""
 
     agent: AgentId
     replica: Replica
@@ -47,24 +47,24 @@ class Instance(NamedTuple):
 
 
 class Tried(msgspec.Struct):
-    """What was found with one twin."""
+    """The result of the Twins search for one duplicated replica."""
 
     twin: int
     rounds: int
     scenarios: int = 0
-    """Sequences of partitions, the last round's included, that were covered."""
+    """Number of partition sequences covered, including the last round."""
     played: int = 0
-    """Rounds that were really played: equal states are followed once."""
+    """Number of rounds actually simulated, since equal states are explored only once."""
     states: int = 0
     deciding: int = 0
-    """States in which an honest replica has decided something."""
+    """Number of states in which an honest replica has decided a batch."""
     violation: str = ""
     path: tuple[str, ...] = ()
-    """The partitions that led there."""
+    """The sequence of partitions that led to the violation."""
 
 
 def partitions(most_groups: int = 2) -> Iterator[Partition]:
-    """Every way to divide the five instances into at most so many groups."""
+    """Yield every partition of the five instances into at most ``most_groups`` groups."""
 
     def divided(chosen: Partition) -> Iterator[Partition]:
         if len(chosen) == N + 1:
@@ -77,10 +77,10 @@ def partitions(most_groups: int = 2) -> Iterator[Partition]:
 
 
 class Twins:
-    """All scenarios of a number of rounds in which replica ``twin`` runs twice."""
+    """An exhaustive search of the partition scenarios in which replica ``twin`` runs twice."""
 
     def __init__(self, twin: int, quorum: int | None = None) -> None:
-        """Start five instances; ``quorum`` breaks consensus on purpose."""
+        """Start five instances. ``quorum`` overrides the quorum size to break consensus on purpose."""
         members = Members(N, F)
         committee = members.committee(quorum)
         self._twin = twin
@@ -92,12 +92,12 @@ class Twins:
             replica = Replica(committee, agent, members.signers[agent], SETTINGS, Resume())
             replica.step(Tick(0))
             begun.append(Instance(agent, replica, ()))
-        # The twin is asked for something else first: as leaders the two contradict each other.
+        # The twin gets the submissions in reverse order, so the two conflict when they are primary.
         self._asked = [(a, b)] * N + [(b, a)]
         self._begun = tuple(begun)
 
     def run(self, rounds: int, tell: Callable[[int, int], None] = lambda *_: None) -> Tried:
-        """Try every sequence of ``rounds`` partitions; ``tell`` hears round and states in it."""
+        """Try every sequence of ``rounds`` partitions. ``tell`` gets each round and its state count."""
         tried = Tried(self._twin, rounds, len(self._partitions) ** rounds)
         seen: dict[tuple[object, ...], None] = {}
         now: list[tuple[tuple[Instance, ...], tuple[str, ...]]] = [(self._begun, ())]
@@ -128,7 +128,7 @@ class Twins:
     def _round(
         self, before: tuple[Instance, ...], partition: Partition, number: int
     ) -> tuple[Instance, ...]:
-        """Whoever can hear each other talks until all is said, loses patience, and talks again."""
+        """Run one round: deliver all messages within each group, time out, and deliver again."""
         playing = _Round([it._replace(replica=copied(it.replica)) for it in before], partition)
         if number == 1:
             for place, asked in enumerate(self._asked):
@@ -160,7 +160,7 @@ class Twins:
 
 
 class _Round:
-    """One round at play: what is said reaches whoever is in the same group, in order."""
+    """One round in progress. Messages are delivered in order within each partition group."""
 
     def __init__(self, instances: list[Instance], partition: Partition) -> None:
         self.instances = instances
@@ -169,7 +169,7 @@ class _Round:
         self._flying: list[tuple[int, int, bytes]] = []
 
     def step(self, place: int, event: Event) -> None:
-        """Have one instance take an event, and put what it says on its way."""
+        """Pass an event to one instance and queue the messages that it sends."""
         it = self.instances[place]
         for effect in it.replica.step(event):
             match effect:
@@ -193,10 +193,10 @@ class _Round:
                 self._flying.append((place, target, frame))
 
     def settle(self) -> None:
-        """Deliver until nothing is on its way.
+        """Deliver messages until none are in flight.
 
         Raises:
-            Violation: they never come to rest.
+            Violation: The replicas never stop sending.
         """
         delivered = 0
         while self._flying:

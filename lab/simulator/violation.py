@@ -1,5 +1,5 @@
-"""What the simulator raises when it has found something."""
+"""The exception that the simulator raises for a violated invariant."""
 
 
 class Violation(AssertionError):
-    """Something happened that never may, or did not happen when it must."""
+    """A safety or liveness property was violated."""

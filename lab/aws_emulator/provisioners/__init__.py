@@ -1,4 +1,4 @@
-"""CloudFormation resource types that ministack has an API for, and CloudFormation does not know."""
+"""Handlers for resource types that ministack has an API for but no CloudFormation support."""
 
 from lab.aws_emulator.provisioners import bedrock, monitoring, network, one_call, search
 from lab.aws_emulator.seam import register
@@ -12,10 +12,10 @@ HANDLERS = {
     **search.HANDLERS,
     **monitoring.HANDLERS,
 }
-"""How each of our types is created, changed and deleted."""
+"""Create, update and delete handlers for each added resource type."""
 
 
 def install() -> None:
-    """Teach CloudFormation all of them."""
+    """Register all added resource types with the emulator's CloudFormation."""
     for kind, handler in HANDLERS.items():
         register(kind, handler)

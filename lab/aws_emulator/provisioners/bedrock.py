@@ -1,6 +1,7 @@
-"""Bedrock: guardrails and knowledge bases. A control plane, with canned answers.
+"""CloudFormation handlers for Bedrock guardrails and knowledge bases.
 
-The emulator keeps and lists all of them, and its guardrails really match; no model answers here.
+The emulator stores and lists these resources, and its guardrails really match text. Responses are
+canned; no LLM runs.
 """
 
 from typing import Any
@@ -11,7 +12,7 @@ __all__ = ["HANDLERS"]
 
 
 def _api(value: Any) -> Any:  # noqa: ANN401 - JSON of any shape
-    """A property as the API writes it: the same names, beginning small."""
+    """Convert CloudFormation property names to API names by lowercasing their first letter."""
     if isinstance(value, dict):
         return {key[:1].lower() + key[1:]: _api(inner) for key, inner in value.items()}
     return [_api(inner) for inner in value] if isinstance(value, list) else value
@@ -57,7 +58,7 @@ def _create_version(_logical_id: str, properties: Properties) -> Created:
 
 
 def _delete_version(_identity: str, _properties: Properties) -> None:
-    """It goes with its guardrail: the emulator would delete the whole guardrail for a version."""
+    """Do nothing, because the emulator would delete the whole guardrail, not just the version."""
 
 
 def _create_knowledge(_logical_id: str, properties: Properties) -> Created:

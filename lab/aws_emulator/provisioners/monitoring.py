@@ -1,4 +1,4 @@
-"""CloudWatch and Budgets: the alarm that sums up others, and what a month may cost."""
+"""CloudFormation handlers for CloudWatch composite alarms and AWS Budgets."""
 
 from typing import Any
 
@@ -34,7 +34,7 @@ def _delete_composite(name: str, _properties: Properties) -> None:
 
 
 def _budget(properties: Properties) -> dict[str, Any]:
-    """A budget as the API wants it: CloudFormation writes its amount as a number."""
+    """Return the budget in API format, with the amount converted from a number to a string."""
     budget = dict(properties["Budget"])
     limit = budget["BudgetLimit"]
     return {**budget, "BudgetLimit": {"Amount": str(limit["Amount"]), "Unit": limit["Unit"]}}

@@ -1,4 +1,4 @@
-"""EC2: what lets a private net out, and what writes down who spoke with whom."""
+"""CloudFormation handlers for Elastic IPs, NAT gateways, security group rules and flow logs."""
 
 from typing import Any
 
@@ -51,7 +51,10 @@ def _delete_flow_log(identity: str, _properties: Properties) -> None:
 
 
 def _permission(properties: Properties, other: str) -> dict[str, Any]:
-    """One rule as the API wants it; ``other`` is where the peer's group stands."""
+    """Return a security group rule in API format.
+
+    ``other`` is the name of the property that holds the peer's group ID.
+    """
     permission: dict[str, Any] = {
         "IpProtocol": str(properties["IpProtocol"]),
         "FromPort": int(properties.get("FromPort", -1)),

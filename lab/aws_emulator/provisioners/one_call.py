@@ -1,4 +1,4 @@
-"""Types that one call makes: SSM documents, IAM's identity provider, responses of a WebSocket's routes."""
+"""CloudFormation handlers for SSM documents, IAM OIDC providers and WebSocket route responses."""
 
 import json
 import uuid
@@ -35,12 +35,12 @@ def _delete_provider(arn: str, _properties: Properties) -> None:
 
 
 def _create_response(_logical_id: str, _properties: Properties) -> Created:
-    """The emulator answers over the socket anyway; the resource only has to exist."""
+    """Return a placeholder ID. The emulator sends WebSocket responses without this resource."""
     return uuid.uuid4().hex[:8], {}
 
 
 def _nothing_to_delete(_physical_id: str, _properties: Properties) -> None:
-    """It exists in the stack alone."""
+    """Do nothing, because the resource exists only in the stack."""
 
 
 HANDLERS = {

@@ -1,4 +1,4 @@
-"""OpenSearch Serverless: a control plane only. Its index is recorded, and nothing can be searched."""
+"""CloudFormation handlers for OpenSearch Serverless. Indexes are recorded but not searchable."""
 
 from lab.aws_emulator.seam import Created, Handler, Properties, in_process_client
 
@@ -58,7 +58,7 @@ def _create_index(_logical_id: str, properties: Properties) -> Created:
 
 
 def _delete_index(_identity: str, _properties: Properties) -> None:
-    """It goes with its collection."""
+    """Do nothing, because an index is deleted together with its collection."""
 
 
 HANDLERS = {

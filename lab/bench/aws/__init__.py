@@ -1,4 +1,4 @@
-"""``main.py bench deploy``: what a deployment and the engine's work on AWS cost, on the emulator."""
+"""``main.py bench deploy``: benchmarks of deployment and the AWS integrations on the emulator."""
 
 from infra.target import AwsClient
 
@@ -6,11 +6,11 @@ __all__ = ["BenchBroken", "make_ledger_table"]
 
 
 class BenchBroken(Exception):
-    """A step did not end as it must; the message holds the end of what it said."""
+    """A benchmark step failed. The message includes the end of its output."""
 
 
 def make_ledger_table(client: AwsClient, name: str) -> None:
-    """Make it with the keys that the stack Storage gives it."""
+    """Create the DynamoDB ledger table with the same key schema as the Storage stack."""
     client.create_table(
         TableName=name,
         AttributeDefinitions=[{"AttributeName": key, "AttributeType": "S"} for key in ("pk", "sk")],

@@ -1,9 +1,9 @@
-"""How long an alarm of CloudWatch is under way until it is an incident.
+"""Benchmark of the delay between a CloudWatch alarm and the resulting incident.
 
-A service runs as an ECS task of the emulator and tells CloudWatch its errors. It falls ill; the
-emulator evaluates the alarm, SNS brings it to a queue for each agent, and an agent claims an
-incident. What is measured is what we add: from the alarm's change of state to the claim in the engine's
-ledger.
+A service runs as an emulated ECS task, reports its errors to CloudWatch and starts to fail. The
+emulator evaluates the alarm, SNS delivers it to each agent's queue, and an agent reports an
+incident. Only our share is measured: from the alarm's state change until that report is in the
+engine's ledger.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ __all__ = [
 
 AIM_S = 2.0
 WARM_S = 15.0
-"""Nobody is judged in his first seconds."""
+"""Warm-up time, because a service is not evaluated during its first seconds."""
 WITHIN_S = 180.0
 FLEET = """
 name = "tiny"
@@ -76,10 +76,10 @@ bus = "events"
 
 
 def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
-    """The delay of one alarm.
+    """Measure the delay from one alarm to its incident.
 
     Raises:
-        BenchBroken: no incident came of it.
+        BenchBroken: The alarm did not lead to an incident.
     """
     with tempfile.TemporaryDirectory(prefix="alarm-bench-") as name:
         took_s = asyncio.run(_measure(Path(name)))
@@ -133,10 +133,10 @@ async def _until(holds: Callable[[], bool]) -> None:
 
 
 def prepare_engine(aws: Running, root: Path) -> tuple[str, Path]:
-    """Everything that an engine needs which watches one service of the emulator.
+    """Create the AWS resources and settings for an engine that monitors one emulated service.
 
     Returns:
-        The prefix of the queues' addresses, and the engine's settings file in ``root``.
+        The prefix of the queue URLs, and the engine's settings file in ``root``.
     """
     start_service(aws)
     queue = make_alarm(aws)
@@ -150,7 +150,7 @@ def prepare_engine(aws: Running, root: Path) -> tuple[str, Path]:
 
 
 def start_service(aws: Running) -> None:
-    """A service of one task that reports its errors."""
+    """Start an ECS service with one task that reports its errors to CloudWatch."""
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="shop")
     defined = ecs.register_task_definition(
@@ -178,7 +178,7 @@ def start_service(aws: Running) -> None:
 
 
 def make_alarm(aws: Running) -> str:
-    """An alarm on its errors that tells a queue for each reader; returns the queues' prefix."""
+    """Create an error alarm that notifies one SQS queue per reader. Return the URL prefix."""
     sns, sqs = aws.client("sns"), aws.client("sqs")
     topic = sns.create_topic(Name="alarms")["TopicArn"]
     url = ""
@@ -204,7 +204,7 @@ def make_alarm(aws: Running) -> str:
 
 
 def watched_s(paths: RunPaths) -> float:
-    """For how long the engine has seen the fleet."""
+    """Return how many seconds of telemetry the engine has recorded."""
     try:
         first, last = reach(paths.tape)
     except Malformed:
@@ -213,7 +213,7 @@ def watched_s(paths: RunPaths) -> float:
 
 
 def claimed_ms(paths: RunPaths) -> int:
-    """When the first claim of an incident was in the engine's ledger, Unix ms; 0: not yet."""
+    """Return when the first incident report reached the engine's ledger (Unix ms), or 0."""
     if not paths.engine_ledger.exists():
         return 0
     ledger = open_ledger(paths.engine_ledger)
@@ -229,7 +229,7 @@ def claimed_ms(paths: RunPaths) -> int:
 
 
 def delay_s(aws: Running, queue: str, paths: RunPaths) -> float:
-    """Seconds from the alarm's change of state to the incident's claim in the engine's ledger."""
+    """Return the seconds from the alarm's state change to the incident report in the ledger."""
     sqs = aws.client("sqs")
     told = sqs.receive_message(QueueUrl=f"{queue}-witness", MaxNumberOfMessages=10)["Messages"]
     alarms = [alarm_in(message["Body"], {}, "ServiceName") for message in told]

@@ -1,4 +1,4 @@
-"""Every figure of ``main.py bench deploy``."""
+"""The measurements of ``main.py bench deploy``."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -15,10 +15,10 @@ TIMED = ("s", "operations/s")
 
 
 def figures(told: Callable[[str], None]) -> list[Figure]:
-    """All of them, the quick ones first.
+    """Run all deployment benchmarks, the fastest first.
 
     Raises:
-        BenchBroken: something did not come to its end.
+        BenchBroken: A benchmark did not finish.
     """
     sitting = Sitting.of(told)
     return sitting.parts(
@@ -34,7 +34,7 @@ def _beside_the_reference(
     part: Callable[[Callable[[str], None]], list[Figure]],
     told: Callable[[str], None],
 ) -> Iterator[Figure]:
-    """What ``part`` finds; what the clock measured, as a multiple of the reference work."""
+    """Yield the results of ``part``, with timings expressed relative to the reference workload."""
     sitting.reference.run()
     found = part(told)
     sitting.reference.run()

@@ -1,7 +1,7 @@
-"""``main.py bench deploy``: the whole loop on a fresh emulator, as a person would run it.
+"""Benchmark of a full deployment cycle on a fresh emulator, for ``main.py bench deploy``.
 
-Each step is the command itself, in a process of its own; times are the wall clock's, the phases'
-come from the journals.
+Each step runs the real command in a separate process. Steps are timed by the wall clock, and phases
+by the deployment journals.
 """
 
 import os
@@ -29,29 +29,29 @@ STEP_S = 600.0
 
 
 class Loop(msgspec.Struct, frozen=True):
-    """What one loop showed."""
+    """Results of one deployment cycle."""
 
     steps_s: dict[str, float]
     """Wall-clock seconds of each command."""
     cpu_s: float
-    """Processor seconds of all of them, without what the emulator used."""
+    """CPU seconds of all commands, excluding the emulator."""
     load: float
-    """Processes that wanted the machine, on average over the last minute."""
+    """The machine's one-minute load average."""
     deployed: HealthReport
-    """Of the good build."""
+    """Health report after the good build was deployed."""
     returned: HealthReport
-    """After the bad update was rolled back."""
+    """Health report after the bad update was rolled back."""
     bad: Run
-    """The run of the bad update."""
+    """The deployment run of the bad update."""
     rollback_s: float
-    """From the failed check to the end of the checks that followed the rollback."""
+    """Seconds from the failed health check to the end of the checks after the rollback."""
 
 
 def run_loop(root: Path, told: Callable[[str], None]) -> Loop:
-    """Bootstrap, deploy, check, update badly, be rolled back, check, destroy.
+    """Bootstrap, deploy, check, deploy a bad update that is rolled back, check, and destroy.
 
     Raises:
-        BenchBroken: a step did not end as it must.
+        BenchBroken: A step had an unexpected result.
     """
     shelf = Shelf(root, "local")
     steps: dict[str, float] = {}
@@ -86,10 +86,10 @@ def run_loop(root: Path, told: Callable[[str], None]) -> Loop:
 
 
 def loop_figures(told: Callable[[str], None]) -> list[Figure]:
-    """The loop's figures, with their aims.
+    """Run the deployment cycle and return its measurements with their targets.
 
     Raises:
-        BenchBroken: the loop did not come to its end.
+        BenchBroken: The cycle did not finish.
     """
     with tempfile.TemporaryDirectory(prefix="deploy-bench-") as name:
         loop = run_loop(Path(name), told)
@@ -147,7 +147,7 @@ def _command(root: Path, code: int, *arguments: str) -> None:
 
 
 def _rollback_s(shelf: Shelf) -> float:
-    """Seconds between the two health suites of the newest run."""
+    """Return the seconds between the two health check suites of the latest deployment."""
     folder = shelf.newest()
     lines = folder.lines() if folder is not None else []
     checked = [

@@ -1,9 +1,9 @@
-"""How quickly the ledger is copied to DynamoDB, and whether ten crashes lose or double anything.
+"""Benchmark of the ledger's DynamoDB mirror: throughput, and correctness after ten crashes.
 
-The ledger is made here, of real submissions and votes of a real committee, one operation in each
-entry: the dearest way, since the copy's cost is by entries. Copying is measured in this process
-against the emulator in another; the crashes are SIGKILLs of processes that copy, at random moments,
-and what is in the table then is compared byte for byte.
+The test ledger has real submissions and votes, with one operation per entry. That is the worst
+case, because the cost of mirroring is per entry. The emulator runs in a separate process. For the
+crash test, mirroring processes get SIGKILL at random times, and the table is then compared with the
+ledger byte for byte.
 """
 
 import asyncio
@@ -44,10 +44,10 @@ COPIED_WITHIN_S = 300.0
 
 
 def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
-    """Operations a second, and how many of them are in the copy exactly once after ten crashes.
+    """Measure operations per second, and how many are mirrored exactly once after ten crashes.
 
     Raises:
-        BenchBroken: the copy did not come to its end.
+        BenchBroken: Mirroring did not finish.
     """
     with tempfile.TemporaryDirectory(prefix="mirror-bench-") as name:
         folder = Path(name)
@@ -90,7 +90,7 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
 
 
 def _ledger(path: Path) -> list[Entry]:
-    """A ledger at ``path`` as a committee of five would have written it; its entries."""
+    """Write a ledger signed by a five-agent committee to ``path`` and return its entries."""
     bench = Bench(REPLICAS, Tally())
     head = (bench.genesis.cluster, bench.genesis.epoch)
     ledger = SqliteLedger(path, bench.genesis)
@@ -110,7 +110,7 @@ def _ledger(path: Path) -> list[Entry]:
 
 
 def _copy(client: AwsClient, table: str, path: Path) -> tuple[float, float]:
-    """Copy what is not there yet; seconds on the clock, and of this process's processor."""
+    """Mirror the missing entries. Return the wall-clock seconds and the CPU seconds used."""
 
     async def whole() -> None:
         ledger = open_ledger(path)
@@ -131,7 +131,7 @@ def _copy(client: AwsClient, table: str, path: Path) -> tuple[float, float]:
 
 
 def _crash(running: Running, path: Path, chance: random.Random) -> int:
-    """Let processes copy and kill each at a random moment; how many were killed at work."""
+    """Start mirroring processes and kill each at a random time. Return how many were killed."""
     killed = 0
     argv = [sys.executable, "-m", "lab.bench.aws.mirroring_process", str(path), "crashes"]
     for _ in range(CRASHES):
@@ -142,7 +142,7 @@ def _crash(running: Running, path: Path, chance: random.Random) -> int:
         with process.stdout as said:
             for _ in range(chance.randint(1, 2)):
                 said.readline()
-            # Somewhere in the next step, whose answer the process will not see.
+            # Kill the process during its next step, before it sees the response.
             time.sleep(chance.random() * 0.02)
             process.kill()
             killed += process.wait() == -signal.SIGKILL
@@ -150,7 +150,7 @@ def _crash(running: Running, path: Path, chance: random.Random) -> int:
 
 
 def _once(client: AwsClient, table: str, entries: list[Entry], path: Path) -> int:
-    """How many of ``entries`` the copy holds exactly once, and nothing beside them."""
+    """Count the ``entries`` that the mirror holds exactly once, minus any unexpected entries."""
     ledger = open_ledger(path)
     cluster = ledger.genesis.cluster
     ledger.close()

@@ -1,6 +1,6 @@
-"""One process that mirrors a ledger: ``python -m lab.bench.aws.mirroring_process LEDGER TABLE``.
+"""A ledger mirroring process: ``python -m lab.bench.aws.mirroring_process LEDGER TABLE``.
 
-Says ``step`` after each step, so that whoever started it can kill it at any of them.
+It prints ``step`` after each step, so that the parent can kill it at a chosen step.
 """
 
 import asyncio

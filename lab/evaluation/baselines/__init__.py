@@ -1,1 +1,1 @@
-"""Published or obvious methods in their plain form, for paired comparison on the same recordings."""
+"""Simple implementations of published or obvious methods, for comparison on the same recordings."""

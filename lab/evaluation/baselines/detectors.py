@@ -1,4 +1,4 @@
-"""Published ways to watch, as far as they are a few lines: what the engine's own is compared with."""
+"""Simple published detectors that serve as baselines for the engine's detector."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -14,13 +14,13 @@ from lab.evaluation.senses import Alarm, Forecast, Question
 
 EWMA_WEIGHT = 0.01
 LEAST_Z, LEAST_METRICS = 8.0, 2
-"""The setting of the table in docs/detection.md: two metrics of a service beyond eight deviations."""
+"""The setting used in docs/detection.md: two metrics of a service with a z-score above eight."""
 WARM_UP = 20
 SPANS_LEAST_Z = 10.0
-"""Tuned on Nezha Train-Ticket."""
+"""Tuned on the Nezha Train-Ticket data set."""
 SPANS_WARM_UP_S, SPANS_LOOK_EVERY_S, SPANS_STRETCH_S = 300.0, 30.0, 120.0
 LINE_SAMPLES, HORIZON_SAMPLES = 90, 60
-"""``predict_linear`` over so many samples, of a crossing within so many: tuned on the episodes."""
+"""Window length and forecast horizon of ``predict_linear`` in samples, tuned on the episodes."""
 
 
 class _Average:
@@ -31,7 +31,7 @@ class _Average:
         self.seen = 0
 
     def z(self, value: float) -> float:
-        """Deviation of ``value`` in spreads, before it is learnt."""
+        """Return the z-score of ``value``, then update the estimates with it."""
         off = value - self.mean
         z = off / (1.4826 * self.spread + 0.02 * abs(self.mean) + 1e-9) if self.seen else 0.0
         rate = max(EWMA_WEIGHT, 1.0 / (self.seen + 1))
@@ -42,7 +42,7 @@ class _Average:
 
 
 class EwmaZ:
-    """Deviation from an exponentially weighted mean (Roberts 1959), two metrics of a service."""
+    """A detector based on the deviation from an exponentially weighted mean (Roberts 1959)."""
 
     def __init__(
         self, recording: Recording, least_z: float = LEAST_Z, least_metrics: int = LEAST_METRICS
@@ -55,11 +55,11 @@ class EwmaZ:
 
     @property
     def scores(self) -> Sequence[float]:
-        """The absolute deviation of each sample of a lone signal."""
+        """The absolute z-score of each sample if the recording has a single series, else empty."""
         return self._scores if self._is_lone else ()
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """An alarm where enough metrics of one service are off at once."""
+        """Return an alarm if enough metrics of one service are anomalous at the same time."""
         loud: dict[str, list[tuple[float, str]]] = {}
         for point in points:
             if not isinstance(point, Point):
@@ -79,7 +79,10 @@ class EwmaZ:
 
 
 class SpansLogsZ:
-    """Span times and error lines of the last two minutes against all before, twice a minute."""
+    """A detector that compares the last two minutes of spans and error logs with the past.
+
+    It runs twice a minute.
+    """
 
     scores: Sequence[float] = ()
 
@@ -89,7 +92,7 @@ class SpansLogsZ:
         self._looked_s = float("-inf")
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """An alarm about the service that is furthest off, where that is far enough."""
+        """Return an alarm for the most anomalous service if its score reaches the threshold."""
         for point in points:
             if not isinstance(point, Point):
                 self._history.add(point)
@@ -109,7 +112,7 @@ class SpansLogsZ:
 
 
 class PredictLinear:
-    """Prometheus' ``predict_linear``: least squares over the last samples, extrapolated."""
+    """Prometheus' ``predict_linear``: extrapolation of a least-squares fit to recent samples."""
 
     scores: Sequence[float] = ()
 
@@ -119,7 +122,7 @@ class PredictLinear:
         self._past: dict[tuple[str, str], deque[float]] = {}
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """A warning for each line that reaches its limit within the horizon."""
+        """Return a forecast for each series whose trend reaches its limit within the horizon."""
         said = []
         for point in points:
             if not isinstance(point, Point):

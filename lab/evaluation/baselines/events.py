@@ -1,4 +1,4 @@
-"""Baselines over spans and logs, and over what was changed (pure)."""
+"""Root cause baselines that use spans, logs and changes. No I/O."""
 
 from collections import Counter, defaultdict
 from collections.abc import Callable
@@ -16,30 +16,30 @@ Diagnose = Callable[[History, Question], Answer]
 
 
 WARNING_WEIGHT = 0.5
-"""Of a line at the level of a warning, where errors count 1: the variant that did best here."""
+"""Weight of a warning line relative to an error line. This value performed best here."""
 
 
 def alert_service(history: History, question: Question) -> Answer:
-    """Whoever was paged; nobody where nobody was."""
+    """Blame the service that the alert names, or no service if there was no alert."""
     if question.page is None:
         return Answer()
     return Answer((Ranked(question.page.service, 1.0),), 0.5)
 
 
 def spans_and_logs(history: History, question: Question) -> Answer:
-    """Services by the largest of: median own or edge time against before, error-line count against before."""
+    """Rank services by their largest increase in span duration, call latency or error lines."""
     return _by_spans_and_lines(history, question, (0.0, 0.0, 1.0))
 
 
 def spans_and_warnings(history: History, question: Question) -> Answer:
-    """The same, where lines at the level of a warning count too, but less."""
+    """Rank services like ``spans_and_logs``, but also count warning lines at a lower weight."""
     return _by_spans_and_lines(history, question, (0.0, WARNING_WEIGHT, 1.0))
 
 
 def _by_spans_and_lines(
     history: History, question: Question, weights: tuple[float, float, float]
 ) -> Answer:
-    """``weights``: what a line counts, by its loudness."""
+    """Rank services by spans and logs. ``weights`` has the weight of each log severity."""
     stretch = stretch_of(history, question)
     scores: dict[str, float] = defaultdict(float)
     places = [
@@ -73,7 +73,7 @@ def _by_spans_and_lines(
 
 
 def constant(history: History, question: Question) -> Answer:
-    """Every service alike: chance."""
+    """Give every service the same score, which equals random guessing."""
     return Answer(
         tuple(Ranked(name, 1.0) for name in history.services), 1.0 / len(history.services)
     )
@@ -83,7 +83,7 @@ def constant(history: History, question: Question) -> Answer:
 
 
 def _blaming(choose: Callable[[History, Question], str]) -> Diagnose:
-    """A method that chooses a change and ranks services by robust deviation."""
+    """Build a method that blames the change from ``choose`` and ranks by robust deviation."""
 
     def diagnose(history: History, question: Question) -> Answer:
         ref = choose(history, question) if history.changes else None
@@ -98,7 +98,7 @@ def _latest(history: History, question: Question) -> str:
 
 
 def _by_keywords(history: History, question: Question) -> str:
-    """The change whose diff, files and summary share most words with the page and the error lines."""
+    """Return the change whose text shares the most words with the alert and the error logs."""
     words: Counter[str] = Counter(words_of(question.page.summary if question.page else ""))
     for key in history.logs:
         if key.loudness == 2:

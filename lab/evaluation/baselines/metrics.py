@@ -1,10 +1,10 @@
-"""Root-cause baselines over metrics alone (pure).
+"""Root cause baselines that use only metrics. No I/O.
 
-``n_sigma``: largest deviation in standard deviations. ``baro``: the robust scorer of BARO (FSE
-2024), here in both directions. ``robust_floor``: medians with a relative floor. ``traversal`` and
-``ranked_correlation``: the two baselines of PetShop's own repository (CLeaR 2024), over services
-whose metric of the paged name is anomalous. Equal scores stay equal: the scorer ranks them by
-expectation, not by the order of a set.
+``n_sigma`` uses the largest deviation in standard deviations. ``baro`` is the robust scorer of BARO
+(FSE 2024), applied in both directions. ``robust_floor`` uses medians with a relative floor.
+``traversal`` and ``ranked_correlation`` are the two baselines from PetShop's repository (CLeaR
+2024); they consider services in which the alerting metric is anomalous. Ties are preserved, so that
+scoring uses their expected rank rather than an arbitrary order.
 """
 
 from collections.abc import Callable
@@ -20,19 +20,19 @@ from lab.evaluation.senses import Answer, Question, Ranked
 
 Floats = NDArray[np.float64]
 Score = Callable[[Floats, Floats], float]
-"""How strange the values within a stretch are after those before it."""
+"""A function that scores how far the values in a window deviate from the values before it."""
 
 NOTICED_STEPS = 2
 LEAST_BEFORE = 8
 ANOMALOUS = 0.01
-"""A value that habit reaches no more often is anomalous: the variant that did best here."""
+"""Maximum historical frequency of a value that counts as anomalous. It performed best here."""
 UNSPREAD = 1e6
 STRANGEST = 3
-"""Metrics of a service whose mean is its score: the variant that did best here."""
+"""Number of a service's most anomalous metrics to average. This value performed best here."""
 
 
 def stretch_of(history: History, question: Question) -> Stretch:
-    """The time that baselines look at: the same as the engine's own diagnosis."""
+    """Return the time window that baselines analyze, the same as for the engine's diagnosis."""
     lead_s = 0.0 if question.told else NOTICED_STEPS * history.step_s
     page = question.page
     return Stretch(question.since_s - lead_s, question.now_s, page.at_s if page else None)
@@ -57,7 +57,10 @@ def _robust(before: Floats, within: Floats) -> float:
 
 
 def _largest(score: Score) -> Callable[[History, Question], Answer]:
-    """Ranks services by their three strangest metrics (of the paged name, where one was paged)."""
+    """Build a method that ranks services by their three most anomalous metrics.
+
+    If there is an alert, only the alerting metric is used.
+    """
 
     def diagnose(history: History, question: Question) -> Answer:
         stretch = stretch_of(history, question)
@@ -85,11 +88,11 @@ def _answer(scores: dict[str, float]) -> Answer:
     return Answer(tuple(Ranked(name, score) for name, score in ordered), 0.5 if ordered else 0.0)
 
 
-# --- with the call graph, or with correlation ------------------------------------------------------
+# --- baselines that use the call graph or correlation ---------------------------------------------
 
 
 def _anomalous(history: History, question: Question) -> tuple[dict[str, Cut], dict[str, float]]:
-    """The paged metric of every service, and the deviation of those that are anomalous."""
+    """Return each service's alerting metric, and the deviation of those that are anomalous."""
     assert question.page is not None
     stretch = stretch_of(history, question)
     falls = family(question.page.metric).measure is Measure.AVAILABILITY
@@ -112,7 +115,7 @@ def _anomalous(history: History, question: Question) -> tuple[dict[str, Cut], di
 
 
 def traversal(history: History, question: Question) -> Answer:
-    """The anomalous services that the paged one reaches over anomalous ones, and none below."""
+    """Rank the deepest anomalous services on anomalous call paths from the alerting service."""
     if question.page is None:
         return robust_floor(history, question)
     _, strange = _anomalous(history, question)
@@ -129,7 +132,7 @@ def traversal(history: History, question: Question) -> Answer:
 
 
 def ranked_correlation(history: History, question: Question) -> Answer:
-    """Anomalous services by how their metric correlates with the paged one."""
+    """Rank anomalous dependencies by their metric's correlation with the alerting service's."""
     if question.page is None:
         return robust_floor(history, question)
     cuts, strange = _anomalous(history, question)

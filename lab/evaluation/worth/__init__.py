@@ -1,5 +1,6 @@
-"""What each rule, witness and method of those that judge is worth: what gets worse without it.
+"""Ablation study: which test cases get worse when a detection or diagnosis rule is removed.
 
-``parts`` finds them in the source, ``without`` loads a module that lacks one, ``trials`` compares what is
-answered then with what is answered now, ``recorded`` plays recordings, and ``results`` keeps and tells it.
+``parts`` finds the removable parts in the source, ``without`` loads a module with one removed,
+``trials`` compares the answers with and without it, ``recorded`` replays recordings, and
+``results`` stores and formats the results.
 """

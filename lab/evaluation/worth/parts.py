@@ -1,7 +1,7 @@
-"""The parts of a module that can be left out, read from its source (pure).
+"""Discovery of the parts of a module that can be removed for ablation, from its AST. No I/O.
 
-A function can be when it may answer "nothing": then it always does. Of a table any row can be, and of a
-condition what it decides. What is left stays as it is written, so nothing has to know that it can be switched off.
+A part is a function that can be made to return a neutral value, a row of a table, or a condition.
+The rest of the code is unchanged, so production code needs no switches.
 """
 
 import ast
@@ -30,32 +30,35 @@ _EMPTY = {
     "Counter": "Counter()",
     "Iterator": "iter(())",
 }
-"""By what a function returns, what says nothing."""
+"""The neutral return expression for each return type."""
 _LISTS = ("list", "Sequence", "Iterable", "tuple", "Collection")
 MOST_WORDS = 60
-"""Characters of a condition in a part's name."""
+"""Maximum number of characters of a condition that appear in a part's name."""
 
 
 class Kind(StrEnum):
-    """What a part is."""
+    """The kind of a removable part."""
 
     RULE = "rule"
     ROW = "row"
     DETAIL = "detail"
-    """A condition, or one of several texts that a pattern looks for."""
+    """A condition, or one alternative of a regular expression."""
 
 
 class Part(NamedTuple):
-    """Something that can be left out."""
+    """A function, table row or condition that can be removed for ablation."""
 
     module: str
     place: int
-    """Among the parts of its module."""
+    """The part's index within its module."""
     kind: Kind
     name: str
-    """``diagnosis.metrics._silent``; below the function for a condition, below the table for a row."""
+    """The part's name, such as ``diagnosis.metrics._silent``.
+
+    Conditions and rows extend the name of their function or table.
+    """
     function: str
-    """In which it is, or that it is; empty for a table's."""
+    """The function that is or contains the part. Empty for a part of a table."""
     lines: int
 
 
@@ -64,12 +67,12 @@ class _Cut(NamedTuple):
     name: str
     node: ast.AST
     leave_out: Callable[[], None]
-    """Changes the tree."""
+    """Removes the part from the AST in place."""
     function: str = ""
 
 
 def parts_in(module: str, source: str) -> list[Part]:
-    """All parts of a module, in the order in which they stand."""
+    """Return all removable parts of a module in source order."""
     return [
         Part(module, place, it.kind, it.name, it.function, _lines(it.node))
         for place, it in enumerate(_cuts(module, ast.parse(source)))
@@ -77,7 +80,7 @@ def parts_in(module: str, source: str) -> list[Part]:
 
 
 def without(part: Part, source: str) -> ast.Module:
-    """The module as it is without one of its parts."""
+    """Return the module's AST with ``part`` removed."""
     tree = ast.parse(source)
     [*_cuts(part.module, tree)][part.place].leave_out()
     return ast.fix_missing_locations(tree)
@@ -104,9 +107,9 @@ def _cuts(module: str, tree: ast.Module) -> Iterator[_Cut]:
 
 
 def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Cut]:
-    """The parts of one statement and of all that is in it."""
+    """Yield the removable parts of an AST node and its descendants."""
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
-        return  # Its documentation.
+        return  # Skip docstrings.
     if isinstance(node, ast.FunctionDef | ast.ClassDef):
         name = f"{name}.{node.name}"
     if isinstance(node, ast.FunctionDef):
@@ -121,11 +124,11 @@ def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Cut]:
 
 
 def _nothing(function: ast.FunctionDef) -> str | None:
-    """The expression by which a function says nothing; None where it always says something."""
+    """Return the neutral return expression for ``function``, or None if it has none."""
     if function.returns is None or function.name.startswith("__"):
         return None
     outer, _, inner = ast.unparse(function.returns).partition("[")
-    # What passes on a list, with less in it or other weights, leaves it as it is.
+    # For a function that filters or reweights a list, the neutral result is its input.
     for argument in function.args.args:
         given = ast.unparse(argument.annotation).partition("[") if argument.annotation else ("",)
         if inner and given[0] in _LISTS and given[-1] == inner:
@@ -136,7 +139,7 @@ def _nothing(function: ast.FunctionDef) -> str | None:
 
 
 def _rows(value: ast.expr, name: str) -> Iterator[_Cut]:
-    """Each row of a table, and the rows in it; a set of words is one."""
+    """Yield a removal for each row of a table, including nested rows. A word set is one row."""
     match value:
         case ast.Dict(keys=keys, values=values):
             for key, row in zip(tuple(keys), tuple(values), strict=True):
@@ -163,7 +166,7 @@ def _drop_key(table: ast.Dict, key: ast.expr) -> None:
 
 
 def _texts(node: ast.AST, name: str) -> Iterator[_Cut]:
-    """Each of several texts that a pattern looks for."""
+    """Yield a removal for each alternative of a regular expression literal."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         for text, rest in alternatives(node.value):
             own = f"{name}: /{text[:MOST_WORDS]}/"
@@ -171,7 +174,7 @@ def _texts(node: ast.AST, name: str) -> Iterator[_Cut]:
 
 
 def _conditions(node: ast.AST, name: str) -> Iterator[_Cut]:
-    """What is done if something holds is never done; a filter lets all pass; of several conditions one is left out."""
+    """Yield removals that disable an ``if``, drop a filter, or drop an ``and``/``or`` operand."""
     match node:
         case ast.If(test=test) | ast.IfExp(test=test):
             never = partial(setattr, node, "test", ast.Constant(value=False))
@@ -192,7 +195,7 @@ def _conditions(node: ast.AST, name: str) -> Iterator[_Cut]:
 def _drop_value(values: list[ast.expr], value: ast.expr) -> None:
     values.remove(value)
     if len(values) == 1:
-        values.append(values[0])  # It takes two, be they the same.
+        values.append(values[0])  # A BoolOp needs two operands, so repeat the remaining one.
 
 
 def _short(node: ast.AST) -> str:

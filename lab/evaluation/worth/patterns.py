@@ -1,4 +1,4 @@
-"""The alternatives of a regular expression, each with what is left without it (pure)."""
+"""Splitting of a regular expression into its alternatives, for ablation. No I/O."""
 
 import re
 from collections.abc import Iterator
@@ -6,16 +6,16 @@ from collections.abc import Iterator
 _TOKEN = re.compile(
     r"\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\((?:\?(?:<?[=!]|[a-zA-Z-]*:|P?<\w+>))?|[|)]", re.DOTALL
 )
-"""An escaped character, a set of them, the beginning of a group, a bar, or a group's end."""
+"""Matches an escape sequence, a character class, a group start, a ``|`` or a group end."""
 
 
 def alternatives(pattern: str) -> Iterator[tuple[str, str]]:
-    """Each text between bars, with the pattern that lacks it.
+    """Yield each alternative of ``pattern`` together with the pattern without it.
 
-    ``pattern`` may be a piece of one: of a group that does not end in it nothing is said.
+    ``pattern`` may be a fragment of a regular expression. Groups that do not end in it are skipped.
     """
     groups = [[0]]
-    """Of each group that is open, where it begins and where its bars are."""
+    """For each open group, its start offset and the offsets of its ``|`` characters."""
     for token in _TOKEN.finditer(pattern):
         match token[0][0]:
             case "(":
@@ -24,7 +24,7 @@ def alternatives(pattern: str) -> Iterator[tuple[str, str]]:
                 groups[-1].append(token.start())
             case ")":
                 yield from _of_group(pattern, groups.pop(), token.start())
-                # It began in another piece, as did all around it.
+                # The closed group started in an earlier fragment, and so did all enclosing groups.
                 groups = groups or [[token.end()]]
             case _:
                 pass

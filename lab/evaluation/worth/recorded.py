@@ -1,7 +1,7 @@
-"""Recorded incidents as cases: what is read of them is kept, and judged again and again.
+"""Recorded incidents as ablation test cases. They are loaded once and scored repeatedly.
 
-Causes are asked for when trouble is said to have begun. Noticing it is judged end to end, which takes the whole
-recording: so of long ones only as many are played as ``MOST_RECORDS`` allows, from each set the shortest first.
+Diagnosis cases are given the start time of the fault. Detection cases need the whole recording, so
+only as many are loaded as ``MOST_RECORDS`` allows, shortest first within each data set.
 """
 
 from collections.abc import Iterator, Sequence
@@ -19,15 +19,15 @@ from lab.evaluation.truth import Case, Measure, Said
 from lab.evaluation.worth.trials import Answer as Right
 
 MOST_RECORDS = 600_000
-"""Samples, spans and lines that are kept to be played."""
+"""Maximum number of samples, spans and log lines that are kept in memory for replay."""
 LOUD = 5.0
-"""Digits of improbability from which on a sample of a lone series is an alarm."""
+"""Anomaly score (-log10 of a probability) at which a sample of a single series is an alarm."""
 _CAUSES = tuple(it for it in truth.MEASURES["cause"] if it.name in ("AC@1", "change", "left quiet"))
 _NOTICED = tuple(it for it in (*truth.MEASURES["detection"], *warned.MEASURES) if it.leads)
 
 
 class _Asked(Exception):
-    """Diagnosis is asked: nothing after that is to be read."""
+    """Raised to stop a replay at the point of diagnosis and capture its inputs."""
 
     def __init__(self, history: History, question: Question) -> None:
         super().__init__()
@@ -35,15 +35,15 @@ class _Asked(Exception):
 
 
 class _Deaf:
-    """A detector that never speaks."""
+    """A detector that never reports anything."""
 
     scores: Sequence[float] = ()
 
     def __init__(self, recording: Recording) -> None:
-        """It needs none."""
+        """Ignore ``recording``."""
 
     def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
-        """Say nothing."""
+        """Ignore the records and report nothing."""
         return ()
 
 
@@ -75,7 +75,7 @@ def _questions(folder: Path) -> Sequence[tuple[Case, _Asked]]:
 
 @lru_cache(maxsize=1)
 def _playable(folder: Path) -> Sequence[_Kept]:
-    """Recordings in which something has to be noticed, or foreseen."""
+    """Load the recordings that test detection or forecasting, up to ``MOST_RECORDS``."""
     of_sets: dict[str, list[tuple[int, Case]]] = {}
     for case in truth.read(folder):
         if case.recording.page is None:
@@ -94,7 +94,7 @@ def _playable(folder: Path) -> Sequence[_Kept]:
 
 
 def causes(folder: Path) -> Iterator[tuple[str, Right]]:
-    """Whether the right service is named first, the right change blamed, and nothing found where all is well."""
+    """Yield cases that score the top suspect, the blamed change, and silence without a fault."""
     from lab.evaluation.own_detector import own_diagnosis
 
     def right(case: Case, asked: _Asked) -> float:
@@ -108,7 +108,7 @@ def causes(folder: Path) -> Iterator[tuple[str, Right]]:
 
 
 def noticed(folder: Path) -> Iterator[tuple[str, Right]]:
-    """Whether trouble is noticed in time, foreseen where it has a limit, and calm left calm."""
+    """Yield cases that score timely detection, forecasts and the absence of false alarms."""
     from lab.evaluation.methods import OWN
 
     def right(it: _Kept) -> float:
@@ -122,15 +122,15 @@ def noticed(folder: Path) -> Iterator[tuple[str, Right]]:
 
 
 def _share(case: Case, said: Said, measures: Sequence[Measure]) -> float:
-    """By all measures that a recording is about, in the mean."""
+    """Return the mean of all ``measures`` that apply to the recording."""
     parts = [part for it in measures if (part := it.part(case, said)) is not None]
-    # Who has neither been right nor wrong about a calm has left it calm.
+    # A zero denominator means no fault and no alarm, which is correct.
     shares = [part.above / part.below if part.below else 1.0 for part in parts]
     return sum(shares) / len(shares) if shares else 1.0
 
 
 def _heard(series: single_series.Series) -> float:
-    """F1 of the alarms in one lone series."""
+    """Return the F1 score of the alarms in a single series."""
     loud = series.scores >= LOUD
     hits = sum(bool(loud[max(low, series.first) : high + 1].any()) for low, high in series.windows)
     false, _ = single_series.false_alarms(series, LOUD)

@@ -1,4 +1,4 @@
-"""What was found of each part: kept line by line, so that a trial that was made is not made again, and told."""
+"""Storage and formatting of ablation results. Each is saved as a line, so trials can resume."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -10,26 +10,26 @@ from lab.evaluation.worth.parts import Kind, Part
 from lab.evaluation.worth.trials import Change, Usual
 
 MAX_LINE_BYTES = 64 << 20
-"""What is usual of some thousand cases, with all functions that each calls."""
+"""Size limit of a line, enough for a baseline of a few thousand cases with their called functions."""
 
 
 class Found(msgspec.Struct, frozen=True, tag="part"):
-    """One part and what its lack does."""
+    """The effect of removing one part."""
 
     of: str
-    """Digest of all that judges and of what it was tried on: a result holds for these."""
+    """Digest of the rule sources and test cases for which this result is valid."""
     part: Part
     changes: Mapping[str, Change]
-    """By collection; only those that it has a part in."""
+    """The change for each collection of cases that exercises the part."""
 
     @property
     def is_needed(self) -> bool:
-        """Whether anything is worse, or impossible, without it."""
+        """Whether any case gets worse or fails to run without the part."""
         return any(it.worse or it.breaks for it in self.changes.values())
 
 
 class Known(msgspec.Struct, frozen=True, tag="collection"):
-    """One collection as it is answered with everything there."""
+    """The baseline results of one collection of cases, with no part removed."""
 
     of: str
     name: str
@@ -40,10 +40,10 @@ _DECODER = msgspec.json.Decoder(Found | Known)
 
 
 def kept(path: Path, of: str) -> Iterator[Found | Known]:
-    """What was found already; a line that was cut off, or is of other sources, is not.
+    """Yield the saved results for the digest ``of``, skipping truncated lines.
 
     Raises:
-        OSError: the file cannot be read.
+        OSError: The file cannot be read.
     """
     if path.exists():
         with path.open("rb") as file:
@@ -55,7 +55,7 @@ def kept(path: Path, of: str) -> Iterator[Found | Known]:
 
 
 def table(found: Iterable[Found]) -> str:
-    """Each function with what is answered worse without it, as Markdown."""
+    """Return a Markdown table of the cases that get worse or better without each function."""
     lines = ["| without | lines | worse | better |", "| --- | --- | --- | --- |"]
     lines += [
         f"| `{it.part.name}` | {it.part.lines} | {_worse(it)} | {_better(it)} |"
@@ -66,7 +66,7 @@ def table(found: Iterable[Found]) -> str:
 
 
 def idle(found: Iterable[Found]) -> str:
-    """The smaller parts without which nothing is answered worse."""
+    """Return a sentence that lists the rows and conditions whose removal makes nothing worse."""
     names = [
         f"`{it.part.name}`"
         for it in found
@@ -76,7 +76,7 @@ def idle(found: Iterable[Found]) -> str:
 
 
 def _worse(found: Found) -> str:
-    """``3 log lines, 1 healthy clusters``; ``all`` where it cannot be done without."""
+    """Format regressions, such as ``3 log lines``. ``all`` means that the cases cannot run."""
     told = {name: "all" if it.breaks else f"{it.worse:g}" for name, it in found.changes.items()}
     return ", ".join(f"{much} {name}" for name, much in told.items() if much != "0") or "nothing"
 
@@ -86,7 +86,7 @@ def _better(found: Found) -> str:
 
 
 def summary(found: Sequence[Found]) -> str:
-    """How much of it changes nothing for the worse."""
+    """Return a summary of how many parts can be removed without making any case worse."""
     tried = [it for it in found if it.changes]
     idle = [it for it in tried if not it.is_needed]
     lines = sum(it.part.lines for it in idle if it.part.kind is Kind.RULE)

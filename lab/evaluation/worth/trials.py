@@ -1,4 +1,4 @@
-"""One trial: what collections of cases make of their answers when a part is switched off."""
+"""An ablation trial: how the scores of test cases change when one part is removed."""
 
 import sys
 from collections.abc import Callable, Iterable, Mapping
@@ -10,40 +10,40 @@ from lab.evaluation.worth.parts import Part
 from lab.evaluation.worth.without import without
 
 Answer = Callable[[], float]
-"""Answers a case, and says how right that is: 0 to 1."""
+"""A function that runs one case and returns its score from 0 to 1."""
 Cases = Callable[[], Iterable[tuple[str, Answer]]]
-"""All cases of a collection. What judges is imported when this is called, not before."""
+"""A function that returns a collection's cases. It must import the rules only when it is called."""
 MOST_WORDS = 100
 
 
 class Usual(msgspec.Struct, frozen=True):
-    """One collection with all parts there."""
+    """The results of one collection of cases with no part removed."""
 
     right: Mapping[str, float]
-    """By case."""
+    """The score of each case."""
     called: Mapping[str, frozenset[str]]
-    """By case, the functions that had a part in its answer."""
+    """For each case, the functions that it called."""
     loaded: frozenset[str]
-    """All modules that were loaded for it."""
+    """All modules that were loaded while the collection ran."""
 
     def touched_by(self, part: Part) -> Mapping[str, float]:
-        """The cases that a part can change, and how right they are: not those in which its function is not called."""
+        """Return the baseline scores of the cases that removing ``part`` can affect."""
         if part.function:
             return {it: self.right[it] for it, of in self.called.items() if part.function in of}
         return self.right if part.module in self.loaded else {}
 
 
 class Change(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a missing part does to one collection, summed over its cases."""
+    """The effect of a removed part on one collection, summed over its cases."""
 
     worse: float = 0.0
     better: float = 0.0
     breaks: str = ""
-    """What was raised, where there are no answers without it."""
+    """The exception that was raised, if the cases cannot run without the part."""
 
 
 def usual(cases: Cases) -> Usual:
-    """All answers with nothing switched off, and who had a part in them."""
+    """Run all cases with no part removed, and record the functions that each one calls."""
     right: dict[str, float] = {}
     called: dict[str, frozenset[str]] = {}
     codes: set[tuple[str, str]] = set()
@@ -71,9 +71,10 @@ def tried(
     *,
     is_quick: bool = False,
 ) -> dict[str, Change]:
-    """What the lack of ``part`` does to collections, each given with the cases to try and how right they are.
+    """Remove ``part`` and return the change in each collection's scores.
 
-    A trial that ``is_quick`` ends with the first case that gets worse.
+    Each collection comes with the baseline scores of the cases to run. With ``is_quick``, the trial
+    stops at the first case that gets worse.
     """
     found: dict[str, Change] = {}
     with without(part):
@@ -94,6 +95,6 @@ def _change(cases: Cases, known: Mapping[str, float], *, is_quick: bool) -> Chan
                 better += max(0.0, change)
             if is_quick and round(worse, 2):
                 break
-    except Exception as error:  # Who lacks a part may fail in any way.
+    except Exception as error:  # Code with a part removed can raise anything.
         return Change(breaks=f"{type(error).__name__}: {error}"[:MOST_WORDS])
     return Change(round(worse, 2), round(better, 2))

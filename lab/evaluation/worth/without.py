@@ -1,4 +1,4 @@
-"""The switch: while it is off, a part of one module is not there, for whoever loads that module."""
+"""An import hook that loads a module with one part removed."""
 
 import sys
 from collections.abc import Generator, Sequence
@@ -15,10 +15,9 @@ OURS = ("engine.", "chaos.", "lab.", "tests.")
 
 @contextmanager
 def without(part: Part | None) -> Generator[None]:
-    """Modules that are loaded meanwhile lack ``part``, and are forgotten afterwards.
+    """Remove ``part`` from modules imported in the block, and unload these modules afterwards.
 
-    Those that are there already stay, with what was made of their types: nothing of ``part`` may be
-    among them.
+    Modules that are already loaded stay unchanged, so the module of ``part`` must not be among them.
     """
     known = frozenset(sys.modules)
     assert part is None or part.module not in known, f"{part.module} is loaded already"
@@ -38,7 +37,7 @@ def _forget(name: str) -> None:
     del sys.modules[name]
     package, _, own = name.rpartition(".")
     if package in sys.modules:
-        vars(sys.modules[package]).pop(own, None)  # It would still hand it out.
+        vars(sys.modules[package]).pop(own, None)  # Or the package would still expose it.
 
 
 class _Finder(MetaPathFinder):
@@ -48,7 +47,7 @@ class _Finder(MetaPathFinder):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """The module's own, with another loader."""
+        """Return the normal spec of the part's module, with a loader that removes the part."""
         if fullname != self._part.module:
             return None
         found = PathFinder.find_spec(fullname, path, target)
@@ -64,6 +63,6 @@ class _Loader(SourceFileLoader):
         self._part = part
 
     def get_code(self, fullname: str) -> CodeType:
-        """Of the source, never of a compiled file: that has all its parts."""
+        """Compile the modified source. Cached bytecode is ignored because it contains the part."""
         tree = parts.without(self._part, self.get_data(self.path).decode())
         return compile(tree, self.path, "exec", dont_inherit=True)
