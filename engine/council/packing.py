@@ -12,6 +12,7 @@ from enum import Enum
 
 import msgspec
 
+from engine._compat.tables import current_class_name, stored_class_name
 from engine.codec import Malformed
 
 _TUPLE, _LIST, _SET, _DICT, _DEQUE, _ENUM, _VALUE, _STATE, _NAMED = range(9)
@@ -105,7 +106,7 @@ def unpacker_of(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], object]
 
 
 def _name_of(kind: type) -> str:
-    return f"{kind.__module__}:{kind.__qualname__}"
+    return stored_class_name(f"{kind.__module__}:{kind.__qualname__}")
 
 
 def _fields_of(kind: type) -> tuple[str, ...]:
@@ -114,7 +115,7 @@ def _fields_of(kind: type) -> tuple[str, ...]:
 
 def _kind_called(name: str, fields: tuple[str, ...]) -> type:
     """Return the already imported class with this qualified name, after checking its fields."""
-    module, _, called = name.partition(":")
+    module, _, called = current_class_name(name).partition(":")
     found = getattr(sys.modules.get(module), called, None) if module.startswith(_HOME) else None
     if not isinstance(found, type) or not issubclass(found, msgspec.Struct | Enum | tuple):
         raise Malformed(f"this release has no {name}")

@@ -8,6 +8,7 @@ from types import ModuleType
 
 import pytest
 
+from engine._compat.tables import read_rows, renamed_names
 from engine.former_names import MOVED, present_name
 from tests.hygiene.offered import ANYTHING, ROOT, Program
 from tests.hygiene.released import fits, read
@@ -36,8 +37,11 @@ def test_what_a_release_offered_is_there_and_called_as_it_was() -> None:
         if released.moved_to:
             assert here == (present_name(released.moved_to) or released.moved_to)
         for name, ways in released.names.items():
-            taken = today.taken(here, name)
-            if taken is None and hasattr(_imported(module), name):
+            owner, dot, member = name.partition(".")
+            spellings = [owner, *(it for _, it in renamed_names().get(owner, ()))]
+            found = (today.taken(here, f"{it}{dot}{member}") for it in spellings)
+            taken = next((it for it in found if it is not None), None)
+            if taken is None and _has(_imported(module), name):
                 taken = ANYTHING
             lost += [f"{module}.{name}{it}" for it in ways if taken is None or not fits(it, taken)]
 
@@ -71,6 +75,27 @@ def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> Non
     module = _imported("engine.resources.kubernetes_messages")
 
     assert module.quota_in("exceeded quota: small") == "ResourceQuota small"
+
+
+def _has(module: ModuleType, name: str) -> bool:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)
+        return hasattr(module, name)
+
+
+def test_every_released_name_gives_the_renamed_object() -> None:
+    for module, released, current in read_rows("renamed_names.txt"):
+        if module.startswith(("controlroom.window", "infra.stacks", "infra.blueprint")):
+            continue  # Qt, VTK and the CDK take seconds to import; the first test reads their source.
+        home = importlib.import_module(module)
+        with pytest.warns(DeprecationWarning, match=current):
+            assert getattr(home, released) is getattr(home, current)
+
+
+def test_every_stored_class_name_leads_to_a_class() -> None:
+    for _, current in read_rows("stored_class_names.txt"):
+        module, _, name = current.partition(":")
+        assert isinstance(vars(importlib.import_module(module))[name], type)
 
 
 def _imported(module: str) -> ModuleType:
